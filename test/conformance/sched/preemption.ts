@@ -124,9 +124,18 @@ async function disruptionCondition(t: Context): Promise<void> {
   assert.equal(await bound(pods, 'preemptor'), nodes[0]);
 }
 
+let last: Promise<unknown> = Promise.resolve();
+
+/** A pod that is nominated for a node takes the nomination from all of lower priority there, whatever they ask for. */
+const inTurn = (row: (t: Context) => Promise<void>) => (t: Context) => {
+  const done = last.then(() => row(t));
+  last = Promise.allSettled([done]);
+  return done;
+};
+
 export const rows: Rows = {
-  'preempt-basic': (t) => takesTheLeast(t, undefined),
-  'preempt-critical': (t) => takesTheLeast(t, 'kube-system', 'system-cluster-critical'),
-  'preempt-path': path,
-  'preempt-condition': disruptionCondition,
+  'preempt-basic': inTurn((t) => takesTheLeast(t, undefined)),
+  'preempt-critical': inTurn((t) => takesTheLeast(t, 'kube-system', 'system-cluster-critical')),
+  'preempt-path': inTurn(path),
+  'preempt-condition': inTurn(disruptionCondition),
 };
