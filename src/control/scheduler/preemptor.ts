@@ -122,7 +122,6 @@ export class Preemptor {
       if (entry?.state === 'refused') queue.retry(entry);
     }
     state.nominations.set(info, nodeName);
-    this.report(info);
   }
 
   private withdraw(info: PodInfo): void {
@@ -139,7 +138,23 @@ export class Preemptor {
   private async carryOut(entry: Entry, { node, victims }: Candidate): Promise<void> {
     const { state, queue, log } = this.deps;
     const { info } = entry;
-    const outcomes = await Promise.allSettled(victims.map((victim) => this.end(victim, info.pod, node.name)));
+    const failure = await this.makeRoom(info.pod, node.name, victims);
+    if (failure === undefined) return;
+    log.warn('preemption failed', { pod: info.key, node: node.name, error: failure });
+    if (state.nominations.nodeOf(info.key) !== node.name || queue.get(info.key) !== entry) return;
+    this.withdraw(info);
+    if (entry.state === 'refused') queue.retry(entry);
+  }
+
+  /** Nobody is ended for a pod of which another holder of the role would not know that the room is its. Resolves with what failed. */
+  private async makeRoom(pod: Pod, nodeName: string, victims: readonly PodInfo[]): Promise<string | undefined> {
+    try {
+      await this.deps.reporter.writeNomination(pod, nodeName);
+    } catch (error) {
+      for (const victim of victims) this.doomed.delete(victim.pod.metadata.uid ?? '');
+      return errorText(error);
+    }
+    const outcomes = await Promise.allSettled(victims.map((victim) => this.end(victim, pod, nodeName)));
     let failure: string | undefined;
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.status === 'fulfilled') continue;
@@ -148,11 +163,7 @@ export class Preemptor {
       this.doomed.delete(uid);
       this.held.set(uid, this.deps.clock.monotonicMs() + HELD_MS);
     }
-    if (failure === undefined) return;
-    log.warn('preemption failed', { pod: info.key, node: node.name, error: failure });
-    if (state.nominations.nodeOf(info.key) !== node.name || queue.get(info.key) !== entry) return;
-    this.withdraw(info);
-    if (entry.state === 'refused') queue.retry(entry);
+    return failure;
   }
 
   /** Says why, then deletes gracefully. Resolves when the API has accepted both, or the pod is gone. */

@@ -11,7 +11,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
-import { isNotFound } from '../../api/errors.js';
+import { isNamespaceTerminating, isNotFound } from '../../api/errors.js';
 import type { Client } from '../../client/client.js';
 
 export const SCHEDULER_NAME = 'default-scheduler';
@@ -84,11 +84,14 @@ export class Reporter {
 
   /** Room is made for the pod on a node, or no longer: on which, is asked when it is written. */
   nominated(pod: Pod, nodeName: () => string | undefined): void {
+    this.enqueue(() => this.writeNomination(pod, nodeName()));
+  }
+
+  /** At once, past the reports that wait. Rejects when the API does not take it. */
+  async writeNomination(pod: Pod, nodeName: string | undefined): Promise<void> {
     const { namespace = '', name = '', uid } = pod.metadata;
-    this.enqueue(async () => {
-      const patch = { ...(uid ? { metadata: { uid } } : {}), status: { nominatedNodeName: nodeName() ?? null } };
-      await this.deps.client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
-    });
+    const patch = { ...(uid ? { metadata: { uid } } : {}), status: { nominatedNodeName: nodeName ?? null } };
+    await this.deps.client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
   }
 
   /** A node was found: refusals that are not written yet would contradict the binding. */
@@ -216,8 +219,9 @@ export class Reporter {
       try {
         await write();
       } catch (error) {
-        // The pod may well be gone by now.
-        if (!isNotFound(error)) this.deps.log.warn('scheduling report not written', { error: errorText(error) });
+        // The pod may well be gone by now, or go with its namespace.
+        if (isNotFound(error) || isNamespaceTerminating(error)) continue;
+        this.deps.log.warn('scheduling report not written', { error: errorText(error) });
       }
     }
   }

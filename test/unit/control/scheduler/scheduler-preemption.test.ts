@@ -137,6 +137,16 @@ describe('the scheduler, for a pod of higher priority', () => {
     await until('bound', () => nodeOf('high') === 'a');
   });
 
+  it('ends nobody before the API has taken the nomination', async () => {
+    client.failNext({ verb: 'patch', error: new ApiError(503, 'ServiceUnavailable', 'not now') });
+    client.seed<Node>(NODES, node('a'));
+    seed(0, 'low', '4', { nodeName: 'a' });
+    seed(9, 'high', '2');
+    await start();
+    await until('going', () => isGoing('low'));
+    assert.equal(nominated('high'), 'a');
+  });
+
   it('ends another where the API does not let the first go', async () => {
     client.failNext({ verb: 'delete', error: new ApiError(503, 'ServiceUnavailable', 'no majority') });
     for (const name of ['a', 'b']) {
