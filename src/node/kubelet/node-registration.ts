@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { rfc3339, type Cancel, type Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { isAlreadyExists, isNotFound } from '../../api/errors.js';
+import { isAlreadyExists, isConflict, isNotFound } from '../../api/errors.js';
 import { canonicalQuantity } from '../../api/quantity.js';
 import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
@@ -63,6 +63,9 @@ interface Deps {
 
 /** After a failed write, in milliseconds: sooner than the controllers would evict the pods of a node that looks dead. */
 const RETRY_MS = 1_000;
+
+/** How often a status is made anew from a newer Node before it waits, as upstream's `nodeStatusUpdateRetry`. */
+const CONFLICT_TRIES = 5;
 
 export class NodeRegistration implements Service {
   readonly name = 'kubelet/node';
@@ -134,6 +137,16 @@ export class NodeRegistration implements Service {
   }
 
   private async sync(): Promise<void> {
+    for (let tries = 1; ; tries++) {
+      try {
+        return await this.write();
+      } catch (error) {
+        if (!isConflict(error) || tries === CONFLICT_TRIES) throw error;
+      }
+    }
+  }
+
+  private async write(): Promise<void> {
     const present = await this.registered();
     const status = await this.status(present);
     const changed = !isDeepStrictEqual(steady(status), steady(present.status ?? {}));
@@ -146,7 +159,11 @@ export class NodeRegistration implements Service {
       '',
       this.options.nodeName,
       'merge',
-      { status: { ...status, allocatable: replacing(present.status?.allocatable, status.allocatable) } },
+      {
+        // The status repeats conditions and resources of others, who may have changed them meanwhile.
+        metadata: { resourceVersion: present.metadata.resourceVersion },
+        status: { ...status, allocatable: replacing(present.status?.allocatable, status.allocatable) },
+      },
       { subresource: 'status', fieldManager: 'kubelet' },
     );
     this.writtenMs = Math.max(1, this.deps.clock.monotonicMs());

@@ -72,6 +72,24 @@ describe('the registration of a node', () => {
     assert.equal(leases().length, 1);
   });
 
+  it('keeps a condition that another sets while it looks at the machine', async () => {
+    const patch = { status: { conditions: [{ type: 'KernelDeadlock', status: 'True' }] } };
+    const short = { memory: true, disk: false, pids: false };
+    machine.pressure = async () => {
+      machine.pressure = () => Promise.resolve(short);
+      await client.patch(NODES, '', 'a', 'strategic', patch, { subresource: 'status' });
+      return short;
+    };
+    registration.refresh();
+    await turn(1_000);
+    machine.pressure = pressure;
+    const holding = client.all<Node>(NODES)[0]?.status?.conditions?.filter(({ status }) => status === 'True');
+    assert.deepEqual(
+      holding?.map(({ type }) => type),
+      ['KernelDeadlock', 'MemoryPressure', 'Ready'],
+    );
+  });
+
   it('offers to pods the extended resources that others announce, for as long as they do', async () => {
     const announced = (amount: string | null) => ({ status: { capacity: { 'example.com/fakecpu': amount } } });
     const amounts = () => {
