@@ -9,6 +9,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildUi } from '../build-ui.mjs';
+import { withSharedShapes } from './shared-shapes.mjs';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const source = join(root, 'src');
@@ -112,6 +113,10 @@ const { metafile: ofRare } = await build({
   outExtension: { '.js': '.cjs' },
   plugins: [besides],
 });
+
+for (const file of Object.keys(metafile.outputs)) {
+  writeFileSync(join(root, file), withSharedShapes(readFileSync(join(root, file), 'utf8')));
+}
 
 // One letter that is not in Latin-1 (esbuild leaves those of regular expressions), and the whole text takes twice its memory.
 for (const file of Object.keys({ ...metafile.outputs, ...ofRare.outputs })) {

@@ -1,0 +1,1 @@
+export function withSharedShapes(program: string): string;
