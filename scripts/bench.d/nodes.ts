@@ -1,46 +1,16 @@
 /** How a cluster's work grows with its nodes: 30 pods a node, from the request until all of them run. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { build, type Plugin } from 'esbuild';
 import { round, type Bench, type Context, type Figure } from './bench.js';
+import { compiled } from './compiled.js';
 import type { Measured } from './nodes-run.js';
 
 const COUNTS = (process.env['NODE_COUNTS'] ?? '100,300,1000').split(',').map(Number);
 /** A thousand kubelets share one heap here: what each has made and dropped is collected as seldom as if it had a heap of its own. */
 const HEAP = ['--max-semi-space-size=64'];
-
-/** Modules find data beside themselves, wherever they were put. */
-const placed: Plugin = {
-  name: 'own-places',
-  setup(compiler) {
-    compiler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-      const place = JSON.stringify(pathToFileURL(path).href);
-      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', place), loader: 'ts' };
-    });
-  },
-};
-
-/** Compiled as what users install is: for the loader that runs these scripts, each closure costs a name. */
-async function compiled(): Promise<string> {
-  const outfile = fileURLToPath(new URL('../../node_modules/.cache/bench-nodes.mjs', import.meta.url));
-  await build({
-    entryPoints: [fileURLToPath(new URL('nodes-run.ts', import.meta.url))],
-    outfile,
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    target: 'node20',
-    format: 'esm',
-    logLevel: 'warning',
-    plugins: [placed],
-  });
-  return outfile;
-}
 
 /** Each count in a process of its own, so that none pays for what those before it have left. */
 async function measure(program: string, count: number, context: Context): Promise<Figure> {
@@ -77,7 +47,7 @@ export const nodes: Bench = {
   limitSeconds: 1_800,
   async run(context) {
     const figures: Figure[] = [];
-    const program = await compiled();
+    const program = await compiled('nodes-run');
     for (const count of COUNTS) figures.push(await measure(program, count, context));
     return figures;
   },

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Replica } from '../../src/store/replication/replica.js';
 import { quantile, round, type Bench, type Context, type Figure } from './bench.js';
+import { compiled } from './compiled.js';
 import { LoopBlocks } from './loop-blocks.js';
 import { createReplica, keyOf, seed, Wire } from './scale-store.js';
 
@@ -160,9 +161,10 @@ class Pair {
     await until('both hold the same', inStep);
     const { user, system } = process.cpuUsage(began);
     const ms = performance.now() - beganMs;
+    const blockMs = this.blocks.take();
     this.compare();
     const cpuMs = (user + system) / 1000;
-    return { ms, cpuMs, bytes: wire.syncBytes, largest: wire.largest, blockMs: this.blocks.take() };
+    return { ms, cpuMs, bytes: wire.syncBytes, largest: wire.largest, blockMs };
   }
 
   private compare(): void {
@@ -177,8 +179,8 @@ const KIB = 2 ** 10;
 const lower = { better: 'lower' } as const;
 
 async function loadAlone(directory: string): Promise<Loaded> {
-  const program = join(import.meta.dirname, 'scale-load.ts');
-  const options = ['--expose-gc', '--max-old-space-size=8192', '--import', 'tsx', program, directory];
+  const program = await compiled('scale-load');
+  const options = ['--expose-gc', '--max-old-space-size=8192', program, directory];
   const { stdout } = await promisify(execFile)(process.execPath, options, { timeout: WAIT_MS });
   return JSON.parse(stdout.trim().split('\n').at(-1) ?? '') as Loaded;
 }
@@ -228,6 +230,7 @@ async function figuresOf(size: number, context: Context): Promise<Figure[]> {
       unit: 's',
       ...lower,
       skein: round(ms / 1000, 2),
+      goal: { text: '≤ 10 s', atMost: 10, of: 'value' },
       note: `${round(cpuMs / 1000, 2)} s of processor (both peers), ${round(bytes / KIB / KIB, 1)} MiB`,
     });
   }
