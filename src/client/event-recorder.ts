@@ -7,6 +7,7 @@
  * gets at most a burst of 25 events per component and one more every five minutes. Bounds: `queueLimit` events wait
  * (further ones are dropped and counted), `memoryLimit` series are remembered.
  */
+import { forgetOldest } from '../base/oldest-first.js';
 import { rfc3339, type Clock } from '../base/clock.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { Random } from '../base/random.js';
@@ -61,6 +62,15 @@ interface Pending {
   readonly message: string;
   readonly fieldPath: string | undefined;
   readonly atMs: number;
+}
+
+/** Events that waited together and are told by one Event. */
+interface Folded {
+  readonly key: string;
+  readonly first: Pending;
+  readonly last: Pending;
+  readonly message: string;
+  readonly count: number;
 }
 
 export function createEventRecorder(deps: EventRecorderDeps, options: EventRecorderOptions): EventRecorder {
@@ -126,61 +136,61 @@ class BackgroundRecorder implements EventRecorder {
       const isUrgent = this.queue.some(({ type }) => type === 'Warning');
       if (gatherMs > 0 && !isUrgent)
         await this.deps.clock.sleep(gatherMs, this.gathering.signal).catch(() => undefined);
-      const series = new Map<string, Pending[]>();
-      for (const event of this.queue.splice(0, MAX_TOGETHER)) {
-        const key = seriesOf(event);
-        series.set(key, [...(series.get(key) ?? []), event]);
-      }
-      await Promise.all([...series.values()].map((events) => this.writeInTurn(events)));
+      const folded = this.fold(this.queue.splice(0, MAX_TOGETHER));
+      await Promise.all(folded.map((events) => this.writeOrDrop(events)));
     }
     if (this.dropped > 0) this.deps.log.warn('events were dropped, too many at once', { count: this.dropped });
     this.dropped = 0;
     this.draining = undefined;
   }
 
-  /** Events of one series: each may only raise the count of the one before. */
-  private async writeInTurn(events: readonly Pending[]): Promise<void> {
-    for (const event of events) await this.writeOrDrop(event);
+  /** One write for all that go into the same Event. */
+  private fold(events: readonly Pending[]): Folded[] {
+    const folded = new Map<string, Folded>();
+    for (const last of events) {
+      const series = seriesOf(last);
+      const combined = this.combines(series, last);
+      const message = combined ? `(combined from similar events): ${last.message}` : last.message;
+      const key = combined ? series : `${series}\n${message}`;
+      const { first = last, count = 0 } = folded.get(key) ?? {};
+      folded.set(key, { key, first, last, message, count: count + 1 });
+    }
+    return [...folded.values()];
   }
 
-  private async writeOrDrop(event: Pending): Promise<void> {
+  private async writeOrDrop(events: Folded): Promise<void> {
     for (let attempt = 1; attempt <= WRITE_ATTEMPTS; attempt++) {
       try {
-        await this.write(event);
+        await this.write(events);
         return;
       } catch (error) {
         const final = error instanceof ApiError && error.code < 500 && error.code !== 429;
         if (final || attempt === WRITE_ATTEMPTS) {
-          this.deps.log.debug('event not written', { reason: event.reason, error: errorText(error) });
+          this.deps.log.debug('event not written', { reason: events.last.reason, error: errorText(error) });
           return;
         }
       }
     }
   }
 
-  private async write(event: Pending): Promise<void> {
-    const { atMs } = event;
-    const series = seriesOf(event);
-    const combined = this.combines(series, event);
-    const message = combined ? `(combined from similar events): ${event.message}` : event.message;
-    const key = combined ? series : `${series}\n${message}`;
-    const at = rfc3339(atMs);
+  private async write(events: Folded): Promise<void> {
+    const { key, last, message, count } = events;
     const before = this.written.get(key);
     if (before) {
       try {
-        const patch = { count: before.count + 1, lastTimestamp: at, message };
+        const patch = { count: before.count + count, lastTimestamp: rfc3339(last.atMs), message };
         await this.deps.client.patch<Event>(EVENTS, before.namespace, before.name, 'merge', patch);
-        before.count += 1;
+        before.count += count;
         return;
       } catch (error) {
         if (!isNotFound(error)) throw error;
         this.written.delete(key);
       }
     }
-    const made = this.eventOf(event, message, at);
+    const made = this.eventOf(events);
     const { name = '', namespace = 'default' } = made.metadata;
     await this.deps.client.create<Event>(EVENTS, made);
-    remember(this.written, key, { name, namespace, count: 1 }, this.memoryLimit);
+    remember(this.written, key, { name, namespace, count }, this.memoryLimit);
   }
 
   private combines(series: string, { message, atMs }: Pending): boolean {
@@ -192,7 +202,8 @@ class BackgroundRecorder implements EventRecorder {
     return similar.messages.size >= SIMILAR_LIMIT && !similar.messages.has(message);
   }
 
-  private eventOf({ object, type, reason, fieldPath, atMs }: Pending, message: string, at: string): Event {
+  private eventOf({ first, last, message, count }: Folded): Event {
+    const { object, type, reason, fieldPath, atMs } = first;
     const { component, host } = this.options;
     const { namespace, name, uid, resourceVersion } = object.metadata;
     const suffix = Buffer.from(this.deps.random.bytes(3)).toString('hex');
@@ -212,9 +223,9 @@ class BackgroundRecorder implements EventRecorder {
       type,
       reason,
       message,
-      count: 1,
-      firstTimestamp: at,
-      lastTimestamp: at,
+      count,
+      firstTimestamp: rfc3339(atMs),
+      lastTimestamp: rfc3339(last.atMs),
       source: { component, ...(host === undefined ? {} : { host }) },
       reportingComponent: component,
       reportingInstance: host ?? '',
@@ -233,6 +244,5 @@ const seriesOf = ({ object, type, reason, fieldPath }: Pending) =>
 function remember<V>(map: Map<string, V>, key: string, value: V, limit: number): void {
   map.delete(key);
   map.set(key, value);
-  const [oldest] = map.keys();
-  if (map.size > limit && oldest !== undefined) map.delete(oldest);
+  forgetOldest(map, limit);
 }

@@ -10,6 +10,26 @@ import { MemoryClient } from '../../../src/testing/memory-client.js';
 describe('event recorder', () => {
   const pod = (name: string) => ({ kind: 'Pod', metadata: { namespace: 'n', name, uid: name } });
 
+  it('counts similar events that waited together by one write', async () => {
+    const clock = new ManualClock();
+    const client = new MemoryClient({ clock, random: seededRandom(2) });
+    const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
+    const recorder = createEventRecorder(deps, { component: 'test' });
+    for (let n = 1; n <= 24; n++) {
+      recorder.event(pod('a'), 'Normal', 'Made', `number ${n}`);
+      if (n === 20 || n === 24) await recorder.flush();
+    }
+    const combined = client.all<Event>(EVENTS).filter(({ count }) => count !== 1);
+    assert.deepEqual(
+      combined.map(({ message, count }) => [message, count]),
+      [['(combined from similar events): number 24', 14]],
+    );
+    assert.deepEqual(
+      client.calls.map(({ verb }) => verb),
+      [...Array(11).fill('create'), 'patch'],
+    );
+  });
+
   it('writes what came within its time together, and repeated events as one', async () => {
     const clock = new ManualClock();
     const client = new MemoryClient({ clock, random: seededRandom(2) });
