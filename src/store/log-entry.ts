@@ -4,6 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
+import { passingRoom } from '../base/passing-room.js';
 import { isWithin, type VersionRange } from '../base/version-range.js';
 import { FIRST_FORMAT, FORMATS } from './formats.js';
 import type { Revision } from './object-store.js';
@@ -90,12 +91,21 @@ const packr = new Packr({ useRecords: false, encodeUndefinedAsNil: false, variab
 const unpackr = new Unpackr({ useRecords: false, int64AsType: 'number' });
 
 /** Serialises plain data with format version and checksum. `format`: of the level that the cluster has; the first unless told. */
-export function seal(data: unknown, format: number = FIRST_FORMAT): Uint8Array {
+export const seal = (data: unknown, format: number = FIRST_FORMAT): Uint8Array => sealInto(ownRoom, data, format);
+
+/** The same for what is sent or written and then dropped: it shares its memory with others, all of which stays while one is kept. */
+export const sealInPassing = (data: unknown, format: number = FIRST_FORMAT): Uint8Array =>
+  sealInto(passingRoom, data, format);
+
+const ownRoom = (length: number) => new Uint8Array(length);
+
+function sealInto(room: (length: number) => Uint8Array, data: unknown, format: number): Uint8Array {
   // Packed in the same place each time, and copied out of it.
   const body = packr.pack(data, RESET_BUFFER_MODE);
-  const out = new Uint8Array(body.length + 5);
+  const out = room(body.length + 5);
   out[0] = format;
-  new DataView(out.buffer).setUint32(1, crc32(body));
+  const sum = crc32(body);
+  for (let i = 0; i < 4; i++) out[1 + i] = sum >>> (24 - 8 * i);
   out.set(body, 5);
   return out;
 }

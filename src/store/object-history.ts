@@ -5,11 +5,12 @@
  *
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */
+import { lowMark } from '../base/oldest-first.js';
 import type { WorkSlices } from '../base/work-slices.js';
 import type { KubeObject } from '../api/object.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { DiskOperation } from './disk.js';
-import { formatOf, seal, unseal } from './log-entry.js';
+import { formatOf, sealInPassing, unseal } from './log-entry.js';
 import { changeOf, undone, type ObjectChange } from './object-change.js';
 import type { Revision } from './object-store.js';
 import type { ObjectRecord } from './record.js';
@@ -87,7 +88,7 @@ function weightOf(value: unknown): number {
   if (typeof value === 'string') return value.length + 2;
   if (typeof value !== 'object' || value === null) return 8;
   let bytes = 2;
-  for (const [key, inner] of Object.entries(value)) bytes += key.length + 4 + weightOf(inner);
+  for (const key in value) bytes += key.length + 4 + weightOf((value as Record<string, unknown>)[key]);
   return bytes;
 }
 
@@ -244,8 +245,10 @@ export class ObjectHistory {
   }
 
   private trim(): void {
+    if (this.total <= this.limits.totalBytes) return;
+    const kept = lowMark(this.limits.totalBytes);
     for (const other of this.objects.keys()) {
-      if (this.total <= this.limits.totalBytes) break;
+      if (this.total <= kept) break;
       this.forget(other);
     }
   }
@@ -291,7 +294,7 @@ const isAfter = (change: { readonly revision: Revision; readonly atMs: number },
   'revision' in moment ? change.revision > moment.revision : change.atMs > moment.atMs;
 
 /** Changes on disk and between peers. As JSON: their values are what clients sent. */
-export const encodeChanges = (changes: readonly ObjectChange[]): Uint8Array => seal(JSON.stringify(changes));
+export const encodeChanges = (changes: readonly ObjectChange[]): Uint8Array => sealInPassing(JSON.stringify(changes));
 
 /** The inverse of {@link encodeChanges}; throws `UnreadableData`. */
 export const decodeChanges = (bytes: Uint8Array, known?: VersionRange): ObjectChange[] =>

@@ -20,10 +20,15 @@ export interface ObjectKey {
 /** The canonical string form. The parts cannot contain a slash. */
 export const keyString = (key: ObjectKey): string => `${key.group}/${key.resource}/${key.namespace}/${key.name}`;
 
+let lastParsed: { readonly text: string; readonly key: ObjectKey } | undefined;
+
 /** The inverse of {@link keyString}. */
 export function parseKey(text: string): ObjectKey {
+  // Asked several times in a row for each write.
+  if (text === lastParsed?.text) return lastParsed.key;
   const [group = '', resource = '', namespace = '', name = ''] = text.split('/');
-  return { group, resource, namespace, name };
+  lastParsed = { text, key: { group, resource, namespace, name } };
+  return lastParsed.key;
 }
 
 export interface StoreEvent {

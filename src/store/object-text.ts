@@ -8,10 +8,9 @@ export const MAX_TEXTS = 2048;
 /** Longer ones (characters) are not kept, so that all of them together stay small. */
 const MAX_TEXT_CHARS = 16_384;
 
-const texts = new WeakMap<object, string>();
-/** The objects above in the order of writing, as a ring: a Map that is used as a queue gets slow. */
-const ring: (object | undefined)[] = Array.from({ length: MAX_TEXTS });
-let next = 0;
+/** Half of them each: a Map that is used as a queue gets slow. */
+let recent = new Map<object, string>();
+let earlier = new Map<object, string>();
 let kept = MAX_TEXTS;
 
 /** For who writes little and has to save memory: the objects are kept with their texts. */
@@ -21,13 +20,13 @@ export function keepFewTexts(): void {
 
 /** `text` is the JSON of `object`, which is frozen. */
 export function rememberText(object: object, text: string): void {
-  if (text.length > MAX_TEXT_CHARS || texts.has(object)) return;
-  const oldest = ring[next];
-  if (oldest !== undefined) texts.delete(oldest);
-  ring[next] = object;
-  next = (next + 1) % kept;
-  texts.set(object, text);
+  if (text.length > MAX_TEXT_CHARS) return;
+  recent.set(object, text);
+  if (recent.size < kept / 2) return;
+  earlier = recent;
+  recent = new Map();
 }
 
 /** The JSON of an object. */
-export const jsonTextOf = (object: object): string => texts.get(object) ?? JSON.stringify(object);
+export const jsonTextOf = (object: object): string =>
+  recent.get(object) ?? earlier.get(object) ?? JSON.stringify(object);

@@ -10,7 +10,7 @@ import type { KubeObject } from '../api/object.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { Revision } from './object-store.js';
 import { freezeObject } from './frozen-object.js';
-import { seal, unseal } from './log-entry.js';
+import { sealInPassing, unseal } from './log-entry.js';
 import { jsonTextOf } from './object-text.js';
 import { NO_STAMP, writerOf, type Stamp } from './stamp.js';
 import { AUTOMERGE, type DocumentSide } from './crdt/document.js';
@@ -180,21 +180,16 @@ export function desiredOf(value: KubeObject): Record<string, unknown> {
 /** Who owns what moves with every write of any part, and merges on its own. */
 const BESIDE_METADATA = new Set(['resourceVersion', 'managedFields']);
 
-function sameMetadata(a: KubeObject, b: KubeObject): boolean {
-  const one = a.metadata as Record<string, unknown>;
-  const two = b.metadata as Record<string, unknown>;
-  for (const key of new Set([...Object.keys(one), ...Object.keys(two)])) {
-    if (!BESIDE_METADATA.has(key) && !deepEqual(one[key], two[key])) return false;
-  }
-  return true;
-}
+const BESIDE_BODY = new Set(['metadata', 'status']);
 
-function sameBody(a: KubeObject, b: KubeObject): boolean {
-  const one = a as unknown as Record<string, unknown>;
-  const two = b as unknown as Record<string, unknown>;
-  for (const key of new Set([...Object.keys(one), ...Object.keys(two)])) {
-    if (key !== 'metadata' && key !== 'status' && !deepEqual(one[key], two[key])) return false;
-  }
+const sameMetadata = (a: KubeObject, b: KubeObject) => sameBut(BESIDE_METADATA, a.metadata, b.metadata);
+const sameBody = (a: KubeObject, b: KubeObject) => sameBut(BESIDE_BODY, a, b);
+
+function sameBut(ignored: ReadonlySet<string>, a: object, b: object): boolean {
+  const one = a as Record<string, unknown>;
+  const two = b as Record<string, unknown>;
+  for (const key in one) if (!ignored.has(key) && !deepEqual(one[key], two[key])) return false;
+  for (const key in two) if (one[key] === undefined && two[key] !== undefined && !ignored.has(key)) return false;
   return true;
 }
 
@@ -213,17 +208,15 @@ export function deepEqual(a: unknown, b: unknown): boolean {
   return true;
 }
 
-/** The record's form on disk and on the wire, in a format as {@link seal} has it. */
+/** The record's form on disk and on the wire, in a format as {@link sealInPassing} has it. */
 export function encodeRecord(record: ObjectRecord, format?: number): Uint8Array {
-  const { value, pending, document, ...rest } = record;
-  const data = {
-    ...rest,
-    ...(value ? { value: jsonTextOf(value) } : {}),
-    ...(document ? { document } : {}),
-    // The newest pending value is usually the value itself: not written twice.
-    pending: pending.map((one) => (wrote(one, value) ? [one.stamp] : [one.stamp, textOfWrite(one)])),
-  };
-  return seal(data, format);
+  const { key, revision, version, birth, buried, parts, value, pending, document } = record;
+  const data: Record<string, unknown> = { key, revision, version, birth, buried, parts };
+  if (value) data['value'] = jsonTextOf(value);
+  if (document) data['document'] = document;
+  // The newest pending value is usually the value itself: not written twice.
+  data['pending'] = pending.map((one) => (wrote(one, value) ? [one.stamp] : [one.stamp, textOfWrite(one)]));
+  return sealInPassing(data, format);
 }
 
 /** The inverse of {@link encodeRecord}; throws `UnreadableData`. */

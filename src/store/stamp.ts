@@ -15,6 +15,10 @@ export type Stamp = string & { readonly __brand: 'Stamp' };
 export const NO_STAMP = '0'.repeat(32) as Stamp;
 
 const COUNTER_LIMIT = 0xffff;
+/** Milliseconds are written in two halves: small integers become digits many times as fast. */
+const HALF = 2 ** 24;
+
+const hex = (value: number, digits: number) => (value | 0).toString(16).padStart(digits, '0');
 
 /** The wall-clock part in milliseconds. */
 export const stampMs = (stamp: Stamp): number => Number.parseInt(stamp.slice(0, 12), 16);
@@ -49,7 +53,10 @@ export class StampClock {
       this.ms += 1;
       this.counter = 0;
     }
-    return (this.ms.toString(16).padStart(12, '0') + this.counter.toString(16).padStart(4, '0') + this.suffix) as Stamp;
+    // Joined, not added: what is kept with every record is one string then, not a tree of its parts.
+    return [hex(Math.floor(this.ms / HALF), 6), hex(this.ms % HALF, 6), hex(this.counter, 4), this.suffix].join(
+      '',
+    ) as Stamp;
   }
 
   /** Makes sure that later stamps are later than this one. */

@@ -2,6 +2,7 @@
  * What the server decides about an object on its way in (registry `rest.BeforeCreate`/`BeforeUpdate` and the kinds'
  * strategies): system fields of the metadata, generation, and which part of the object a (sub)resource may change.
  */
+import { rfc3339 } from '../../base/clock.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
 import type { PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
@@ -81,7 +82,7 @@ const hasStatus = (info: ResourceInfo) => info.subresources.has('status');
 const hasGeneration = (info: ResourceInfo) => info.custom || WITH_GENERATION.has(keyOf(info));
 
 /** RFC 3339 to the second, as `metav1.Time` is written. */
-export const timestamp = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`;
+export const timestamp = rfc3339;
 
 /** The name that `generateName` leads to. */
 export const generatedName = (prefix: string, suffix: string): string =>

@@ -6,6 +6,7 @@
  * `tools/events`: a precise time, an action, and a series instead of a count), and each of many thousand bindings is told of,
  * several at a time and without the limits for one object's events that other components need (`tools/record`).
  */
+import { forgetOldest } from '../../base/oldest-first.js';
 import { rfc3339, rfc3339Micro, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -184,11 +185,7 @@ export class Reporter {
   private remember(uid: string, refusal: Remembered): void {
     this.refusals.delete(uid);
     this.refusals.set(uid, refusal);
-    if (this.refusals.size <= this.options.maxRemembered) return;
-    for (const oldest of this.refusals.keys()) {
-      this.refusals.delete(oldest);
-      return;
-    }
+    forgetOldest(this.refusals, this.options.maxRemembered);
   }
 
   /** Returns false for a report that was dropped. */

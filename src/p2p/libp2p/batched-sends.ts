@@ -28,7 +28,7 @@ interface Sending extends EventTarget {
 
 const sends = (stream: object): stream is Sending => typeof (stream as Partial<Sending>).sendData === 'function';
 
-/** Gives the bytes to the system in one piece. */
+/** Passes the bytes on in one piece: to the system, or to the cipher. */
 function joinSends(stream: object): void {
   if (!sends(stream)) return;
   const send = stream.sendData.bind(stream);
@@ -80,6 +80,7 @@ export function batchedSends<Components>(
     const secureOutbound = inner.secureOutbound.bind(inner);
     const batched = (raw: object, secured: SecuredConnection): SecuredConnection => {
       joinSends(raw);
+      joinSends(secured.connection);
       batchSends(secured.connection);
       return secured;
     };

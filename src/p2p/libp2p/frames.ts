@@ -3,6 +3,7 @@
  * slices, and only while it takes them, so that the streams of other channels get their turn in between.
  */
 import type { Stream } from '@libp2p/interface';
+import { passingRoom } from '../../base/passing-room.js';
 
 const HEADER_BYTES = 4;
 /** How much is handed to the stream at a time. */
@@ -125,8 +126,8 @@ function nextSlice(queue: Uint8Array[]): { bytes: Uint8Array; left: number } {
     total += HEADER_BYTES + message.length;
     count++;
   }
-  const bytes = new Uint8Array(total);
-  const view = new DataView(bytes.buffer);
+  const bytes = passingRoom(total);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, total);
   let at = 0;
   for (const message of queue.splice(0, count)) {
     view.setUint32(at, message.length);

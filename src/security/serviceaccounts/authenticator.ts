@@ -6,6 +6,7 @@
  * after upstream's 10 s. Before a token is refused for something that is missing, this peer catches up: a token may arrive
  * before the news of its account does.
  */
+import { forgetOldest } from '../../base/oldest-first.js';
 import { hash } from 'node:crypto';
 import { decodeJwt, errors, jwtVerify, type JWTPayload } from 'jose';
 import type { Clock } from '../../base/clock.js';
@@ -131,12 +132,8 @@ export class ServiceAccountAuthenticator implements TokenAuthenticator {
   }
 
   private remember(token: string, entry: Verified): void {
-    const limit = this.options.cacheEntries ?? DEFAULT_CACHE_ENTRIES;
-    for (const oldest of this.verified.keys()) {
-      if (this.verified.size < limit) break;
-      this.verified.delete(oldest);
-    }
     this.verified.set(hashOf(token), entry);
+    forgetOldest(this.verified, this.options.cacheEntries ?? DEFAULT_CACHE_ENTRIES);
   }
 
   private async check(entry: Verified, token: string): Promise<void> {

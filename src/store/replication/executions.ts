@@ -5,6 +5,7 @@
  * An answer that left no trace in the log (a refusal, a write that changed nothing) is remembered here, as long as the
  * reign lasts and up to a limit. Single-threaded: a request runs without yielding.
  */
+import { forgetOldest } from '../../base/oldest-first.js';
 import { errorText } from '../../base/log.js';
 import { ApiError, internalError } from '../../api/errors.js';
 import type { LoggedReply } from '../log-entry.js';
@@ -49,7 +50,7 @@ export class Executions {
 
   private executed(id: string, request: unknown): Promise<Answer> {
     const { reply, logged, revision } = this.execute(id, request);
-    this.writer.flushInCompany();
+    this.writer.flushSoon();
     const answer = this.onceCertain({ reply, bodyOf: logged?.bodyOf ?? null, revision }, reply.majority);
     if (!logged) this.remember(id, answer);
     return answer;
@@ -78,10 +79,7 @@ export class Executions {
   /** A copy of a request that changed nothing may come when it would change something: it gets the first one's answer. */
   private remember(id: string, answer: Promise<Answer>): void {
     this.unlogged.set(id, answer);
-    for (const oldest of this.unlogged.keys()) {
-      if (this.unlogged.size <= UNLOGGED_ANSWERS) break;
-      this.unlogged.delete(oldest);
-    }
+    forgetOldest(this.unlogged, UNLOGGED_ANSWERS);
   }
 
   /** The answer, or that it is not certain because the majority was lost before enough peers had the write. */

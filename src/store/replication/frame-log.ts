@@ -2,14 +2,40 @@
  * The window of the log that this peer keeps: frames in order, in memory and (as bytes) on disk. A position is known
  * exactly when it is the base or the end of a kept frame.
  */
-import { frameEnd, sameEpoch, samePosition, START, type Frame, type Position } from '../log-entry.js';
+import { formatOf, frameEnd, sameEpoch, samePosition, START, unseal, type Frame, type Position } from '../log-entry.js';
 import type { DiskOperation } from '../disk.js';
 import type { Revision } from '../object-store.js';
 
-export interface KeptFrame {
-  readonly frame: Frame;
-  readonly bytes: Uint8Array;
+/** Whoever looks for answers goes from one entry to the next. */
+let lastRead: { readonly bytes: Uint8Array; readonly frame: Frame } | undefined;
+
+export class KeptFrame {
   readonly end: Position;
+  readonly hasMerges: boolean;
+  private decoded: Frame | undefined;
+
+  constructor(
+    frame: Frame,
+    readonly bytes: Uint8Array,
+  ) {
+    this.decoded = frame;
+    this.end = frameEnd(frame);
+    this.hasMerges = frame.entries.some(({ op }) => op === 'merge');
+  }
+
+  get frame(): Frame {
+    if (this.decoded) return this.decoded;
+    if (lastRead?.bytes === this.bytes) return lastRead.frame;
+    // Whether this build knows the format was looked at when it came.
+    const format = formatOf(this.bytes);
+    lastRead = { bytes: this.bytes, frame: unseal(this.bytes, { oldest: format, newest: format }) as Frame };
+    return lastRead.frame;
+  }
+
+  /** It is applied, and hardly read again: only its bytes are kept, which is half the memory and nothing for the garbage collector. */
+  rest(): void {
+    this.decoded = undefined;
+  }
 }
 
 /** Disk key of a frame: ordered by the revision it ends with. */
@@ -50,10 +76,10 @@ export class FrameLog {
 
   /** Appends a frame whose `previous` is the head; returns the disk write. */
   append(frame: Frame, bytes: Uint8Array): DiskOperation {
-    const end = frameEnd(frame);
-    this.frames.push({ frame, bytes, end });
+    const kept = new KeptFrame(frame, bytes);
+    this.frames.push(kept);
     this.bytesKept += bytes.length;
-    return { type: 'put', key: frameKey(end.revision), value: bytes };
+    return { type: 'put', key: frameKey(kept.end.revision), value: bytes };
   }
 
   /** Whether that position is on this log's line and still known. */

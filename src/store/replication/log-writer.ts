@@ -30,6 +30,7 @@ export class LogWriter {
   /** The frames that are not acknowledged, oldest first: where each ends, and how many requests it holds. */
   private framesOut: { readonly end: Revision; readonly requests: number }[] = [];
   private readonly company: Company;
+  private isFlushDue = false;
   private over = false;
 
   constructor(
@@ -130,6 +131,16 @@ export class LogWriter {
   /** A frame goes out in a moment. */
   get isGathering(): boolean {
     return !this.over && !this.batch.isEmpty;
+  }
+
+  /** As {@link flushInCompany}, when the code that runs now has ended: requests that came together go together. */
+  flushSoon(): void {
+    if (this.isFlushDue) return;
+    this.isFlushDue = true;
+    void Promise.resolve().then(() => {
+      this.isFlushDue = false;
+      this.flushInCompany();
+    });
   }
 
   /** Sends the batch once it is worth a frame: at once, or with what others write in a moment. */

@@ -1,4 +1,5 @@
 /** Answers already given, by request: a retry after a takeover is answered again instead of executed again. The oldest go first. */
+import { forgetOldest } from '../../base/oldest-first.js';
 import type { LoggedReply } from '../log-entry.js';
 
 export class LoggedReplies {
@@ -17,10 +18,7 @@ export class LoggedReplies {
 
   remember(replies: readonly LoggedReply[]): void {
     for (const reply of replies) this.byId.set(reply.id, reply);
-    for (const id of this.byId.keys()) {
-      if (this.byId.size <= this.limit) break;
-      this.byId.delete(id);
-    }
+    forgetOldest(this.byId, this.limit);
   }
 
   /** Answers to what only a majority changes: on another line what they tell of may have been undone. */

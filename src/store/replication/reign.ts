@@ -58,6 +58,7 @@ export class Reign {
   /** The registry that needed no next step when it was last looked at, with the view of then. */
   private tended: PeerRegistry | undefined;
   private readonly conflicts: ConflictLog;
+  private stood: Standing | undefined;
   private over = false;
 
   constructor(
@@ -120,16 +121,18 @@ export class Reign {
   }
 
   get standing(): Standing {
+    const { voters } = this.current;
+    if (this.stood?.voters === voters) return this.stood;
     const majorityRevision = () => this.majorityRevision;
-    return {
+    return (this.stood = {
       self: this.context.self,
       epoch: this.epoch,
-      voters: this.current.voters,
+      voters,
       // Each write asks for a standing, and hardly one for this.
       get majorityRevision() {
         return majorityRevision();
       },
-    };
+    });
   }
 
   /**

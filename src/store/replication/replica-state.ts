@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../../base/work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { formatOf, frameEnd, type Entry, type Frame, type Position } from '../log-entry.js';
+import { formatOf, type Entry, type Frame, type Position } from '../log-entry.js';
 import type { DigestTree } from '../digest-tree.js';
 import type { DiskOperation } from '../disk.js';
 import { parseKey, type Revision } from '../object-store.js';
@@ -20,7 +20,7 @@ import { stampMs, type Stamp, type StampClock } from '../stamp.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { Batch } from './batch.js';
 import { AppliedWaiters } from './applied-waiters.js';
-import { FrameLog } from './frame-log.js';
+import { FrameLog, type KeptFrame } from './frame-log.js';
 import { Installation } from './installation.js';
 import { LaterWrites, type ChangedRecords } from './later-writes.js';
 import { LoggedReplies } from './logged-replies.js';
@@ -151,7 +151,9 @@ export class ReplicaState {
     this.history.load(history, (key) => this.table.held(key));
     this.appliedPosition = meta.applied;
     this.savedRevision = this.head.revision;
-    for (const { frame } of this.log.after(this.log.base)) {
+    for (const kept of this.log.after(this.log.base)) {
+      const { frame, end } = kept;
+      if (end.revision <= meta.applied.revision) kept.rest();
       this.replies.remember(frame.replies);
       for (const entry of frame.entries) this.deps.stamps.observe(entry.stamp);
     }
@@ -215,7 +217,8 @@ export class ReplicaState {
         changes.push({ record, keepTombstone, isMerge: entry.op === 'merge' });
       }
     }
-    this.appliedPosition = frameEnd((ready.at(-1) as (typeof ready)[number]).frame);
+    this.appliedPosition = (ready.at(-1) as KeptFrame).end;
+    for (const kept of ready) kept.rest();
     for (const { record, keepTombstone } of changes) {
       this.touch(record, keepTombstone);
       this.onChanged(record.key);

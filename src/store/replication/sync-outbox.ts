@@ -26,6 +26,8 @@ export interface PieceLimits {
   readonly packs?: boolean;
 }
 
+const NO_PAST = new Uint8Array(encodeChanges([]));
+
 export class SyncOutbox {
   private readonly entries: (readonly [key: string, record: HeldRecord | undefined])[];
   private sent = 0;
@@ -123,6 +125,7 @@ export class SyncOutbox {
   /** What is remembered of an object's changes. What came since belongs to a later position. */
   private pastOf(key: string): Uint8Array {
     const changes = this.state.history.changesOf(key);
+    if (changes.length === 0) return NO_PAST;
     return encodeChanges(changes.filter(({ revision }) => revision <= this.position.revision));
   }
 }
@@ -162,7 +165,7 @@ async function encodedIn(
   slices: WorkSlices,
 ): Promise<Map<string, Uint8Array>> {
   const encoded = new Map<string, Uint8Array>();
-  for (const { frame } of log.after(log.base)) {
+  for (const { frame } of log.after(log.base).filter(({ hasMerges }) => hasMerges)) {
     for (const entry of frame.entries) {
       if (entry.op === 'merge' && entry.final && found.get(entry.key)?.revision === entry.revision) {
         encoded.set(entry.key, entry.record);

@@ -1,4 +1,5 @@
 /** Picks an endpoint for each new flow: round robin, or the one that a client had within the affinity time. */
+import { forgetOldest } from '../../../base/oldest-first.js';
 import type { EndpointState, ServicePortState } from '../model.js';
 
 /** Clients remembered per Service port; the one that was seen longest ago goes first. */
@@ -26,11 +27,7 @@ export class Balancer {
   private remember(client: string, at: EndpointState, seenMs: number): EndpointState {
     this.clients.delete(client);
     this.clients.set(client, { endpoint: `${at.ip}:${at.port}`, seenMs });
-    if (this.clients.size > MAX_CLIENTS)
-      for (const oldest of this.clients.keys()) {
-        this.clients.delete(oldest);
-        break;
-      }
+    forgetOldest(this.clients, MAX_CLIENTS);
     return at;
   }
 }
