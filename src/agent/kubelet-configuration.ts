@@ -27,7 +27,7 @@ export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly s
 
 /** The others are told by the API server's `/metrics`: one process is all of them. */
 export const isKubeletMetric = (name: string): boolean =>
-  /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns)_/.test(name);
+  /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns|skein_volume)_/.test(name);
 
 /** One certificate is this kubelet's as a server and as a client. */
 export function certificateLife({ tls }: Pick<Certificates, 'tls'>, clock: Clock): string {

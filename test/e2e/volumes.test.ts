@@ -54,6 +54,17 @@ describe('a database on a volume with copies', function () {
     assert.notEqual((await place()).host, host);
   });
 
+  it('has its lag among the metrics of the machine that writes now, and of no other', async () => {
+    const { host } = await place();
+    const lag = /^skein_volume_copy_lag_seconds\{namespace="default",persistentvolumeclaim="data-database-0"\} \d/m;
+    for (const one of [1, 2, 3]) {
+      await eventually(`the metrics of h${one}`, 30_000, async () => {
+        const text = await cluster.kubectlMust(1, ['get', '--raw', `/api/v1/nodes/h${one}/proxy/metrics`]);
+        return lag.test(text) === (one === host);
+      });
+    }
+  });
+
   it('runs on when its machine is cut off, never on both, and has all rows but those that its claim told', async () => {
     const { host, other } = await place();
     const behindMs = await database.behindMs();

@@ -6,7 +6,7 @@
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import type { Metrics } from '../../../base/metrics.js';
+import type { Labels, Metrics } from '../../../base/metrics.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -38,6 +38,8 @@ export interface ReplicatorDeps {
 interface Progress {
   busy: boolean;
   telling: boolean;
+  /** Labels of its lag among the metrics. */
+  shownAs?: Labels;
   readonly sinceMs: number;
   nextMs: number;
   /** The newest that some other machine has. */
@@ -113,7 +115,11 @@ export class Replicator implements Service {
     try {
       this.deliverAll();
       const holding = this.deps.leases.holding();
-      for (const name of this.progress.keys()) if (!holding.has(name)) this.progress.delete(name);
+      for (const [name, { shownAs }] of this.progress) {
+        if (holding.has(name)) continue;
+        this.progress.delete(name);
+        if (shownAs) this.lag.remove(shownAs);
+      }
       if (holding.size === 0) return;
       const used = await this.deps.used();
       const now = clock.monotonicMs();
@@ -186,9 +192,11 @@ export class Replicator implements Service {
     return state;
   }
 
-  private show({ spec }: PersistentVolume, { copied }: Progress, now: number): void {
+  private show({ spec }: PersistentVolume, state: Progress, now: number): void {
+    if (!state.copied) return;
     const { namespace = '', name = '' } = spec?.claimRef ?? {};
-    if (copied) this.lag.set((now - copied.takenMs) / 1000, { namespace, persistentvolumeclaim: name });
+    state.shownAs ??= { namespace, persistentvolumeclaim: name };
+    this.lag.set((now - state.copied.takenMs) / 1000, state.shownAs);
   }
 
   private async tell(volume: PersistentVolume, state: Progress, now: number): Promise<void> {
