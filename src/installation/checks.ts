@@ -22,7 +22,8 @@ export interface MachineFacts {
   readonly freeDiskShare: number;
   /** Programs that were looked for and are not in the PATH. */
   readonly missing: readonly string[];
-  readonly engine: EngineFacts;
+  /** Undefined for a witness, which runs no pods. */
+  readonly engine: EngineFacts | undefined;
   readonly hasSystemd: boolean;
   readonly hasNetwork: boolean;
   /** `apt-get`, `dnf`, `zypper`, …, or undefined. */
@@ -49,9 +50,13 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
   nsenter: 'util-linux',
 };
 /** Without these an agent works, with less. */
-const USEFUL: Readonly<Record<string, string>> = { conntrack: 'conntrack' };
+const USEFUL: Readonly<Record<string, { readonly package: string; readonly without: string }>> = {
+  conntrack: { package: 'conntrack', without: 'UDP flows to endpoints that are gone last until they time out' },
+  btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, copies or snapshots' },
+};
 
 const PORTS = 'TCP 6443, 7443 and 10250 and UDP 8472';
+const WITNESS_PORTS = 'TCP 7443';
 const GIB = 2 ** 30;
 
 /** Pure. In the order of a list that people read. */
@@ -59,10 +64,7 @@ export function judge(facts: MachineFacts): Finding[] {
   const findings: Finding[] = [];
   const add = (ok: boolean, level: Finding['level'], good: string, bad: string, more: Partial<Finding> = {}) =>
     findings.push(ok ? { level: 'ok', text: good } : { level, text: bad, ...more });
-  const install = (packages: readonly string[]) => ({
-    remedy: installCommand(facts.packageManager, packages),
-    packages,
-  });
+  const { engine } = facts;
 
   add(facts.isRoot, 'error', 'this user is root', 'this user is not root', { remedy: 'run it with sudo' });
   add(
@@ -74,31 +76,7 @@ export function judge(facts: MachineFacts): Finding[] {
       remedy: 'start `skein agent` by the service manager you have',
     },
   );
-  const lacking = facts.missing.filter((name) => name in PROGRAMS);
-  const packages = [...new Set(lacking.map((name) => PROGRAMS[name] ?? name))];
-  add(
-    lacking.length === 0,
-    'error',
-    'iptables, iproute2 and the like are here',
-    `programs are missing: ${lacking.join(', ')}`,
-    install(packages),
-  );
-  add(
-    facts.engine.problem === undefined,
-    'error',
-    `a ${facts.engine.name} answers`,
-    `no ${facts.engine.name} answers: ${facts.engine.problem}`,
-    install([facts.engine.package]),
-  );
-  for (const name of facts.missing.filter((one) => one in USEFUL)) {
-    add(
-      false,
-      'warning',
-      '',
-      `${name} is missing: UDP flows to endpoints that are gone last until they time out`,
-      install([USEFUL[name] ?? name]),
-    );
-  }
+  if (engine) findings.push(...judgeForPods(facts, engine));
   add(facts.hasNetwork, 'error', 'the machine has an address', 'the machine has no address but loopback', {
     remedy: 'connect it to the network of the others',
   });
@@ -110,11 +88,17 @@ export function judge(facts: MachineFacts): Finding[] {
     `the host name "${facts.hostname}" is no good as a node's name`,
     { remedy: 'give it one of its own: hostnamectl hostname NAME, or --name NAME' },
   );
-  add(facts.memoryBytes >= GIB * 0.9, 'warning', 'there is memory enough', 'there is less than 1 GiB of memory', {
-    remedy: 'an agent takes about 150 MiB; pods need the rest',
-  });
   add(
-    facts.freeDiskBytes >= 2 * GIB && facts.freeDiskShare >= 0.1,
+    !engine || facts.memoryBytes >= GIB * 0.9,
+    'warning',
+    'there is memory enough',
+    'there is less than 1 GiB of memory',
+    {
+      remedy: 'an agent takes about 150 MiB; pods need the rest',
+    },
+  );
+  add(
+    !engine || (facts.freeDiskBytes >= 2 * GIB && facts.freeDiskShare >= 0.1),
     'warning',
     'there is room on the disk',
     'less than 2 GiB or 10 % of the disk is free',
@@ -123,14 +107,42 @@ export function judge(facts: MachineFacts): Finding[] {
     },
   );
   for (const firewall of facts.firewalls) {
-    add(false, 'warning', '', `${firewall} is on: the other machines must reach ${PORTS} here`, {
-      remedy:
-        firewall === 'ufw'
-          ? 'ufw allow from NETWORK-OF-THE-MACHINES'
-          : 'firewall-cmd --permanent --zone=trusted --add-source=NETWORK-OF-THE-MACHINES && firewall-cmd --reload',
-    });
+    add(
+      false,
+      'warning',
+      '',
+      `${firewall} is on: the other machines must reach ${engine ? PORTS : WITNESS_PORTS} here`,
+      {
+        remedy:
+          firewall === 'ufw'
+            ? 'ufw allow from NETWORK-OF-THE-MACHINES'
+            : 'firewall-cmd --permanent --zone=trusted --add-source=NETWORK-OF-THE-MACHINES && firewall-cmd --reload',
+      },
+    );
   }
   return findings;
+}
+
+function judgeForPods({ missing, packageManager }: MachineFacts, engine: EngineFacts): Finding[] {
+  const lacks = (level: Finding['level'], text: string, packages: readonly string[]): Finding => ({
+    level,
+    text,
+    remedy: installCommand(packageManager, packages),
+    packages,
+  });
+  const lacking = missing.filter((name) => name in PROGRAMS);
+  const packages = [...new Set(lacking.map((name) => PROGRAMS[name] ?? name))];
+  return [
+    lacking.length === 0
+      ? { level: 'ok', text: 'iptables, iproute2 and the like are here' }
+      : lacks('error', `programs are missing: ${lacking.join(', ')}`, packages),
+    engine.problem === undefined
+      ? { level: 'ok', text: `a ${engine.name} answers` }
+      : lacks('error', `no ${engine.name} answers: ${engine.problem}`, [engine.package]),
+    ...Object.entries(USEFUL)
+      .filter(([name]) => missing.includes(name))
+      .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, [useful.package])),
+  ];
 }
 
 export function installCommand(manager: string | undefined, packages: readonly string[]): string {
@@ -156,7 +168,7 @@ export async function readMachine(
   }: {
     readonly path: string;
     readonly dataDir: string;
-    readonly engine: EngineFacts;
+    readonly engine: EngineFacts | undefined;
     readonly hasNetwork: boolean;
   },
 ): Promise<MachineFacts> {

@@ -1,9 +1,9 @@
 /** `skein check`: whether this machine can be a peer, and what it lacks. */
 import type { Command } from 'commander';
-import { loadConfig } from '../../agent/config.js';
+import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import { pingContainerd, pingDocker } from '../../agent/preflight.js';
 import { systemCommand } from '../../base/command.js';
-import { judge, readMachine, type Finding } from '../../installation/checks.js';
+import { judge, readMachine, type EngineFacts, type Finding } from '../../installation/checks.js';
 import { hasNetwork } from '../../installation/observe.js';
 import type { CliContext } from '../context.js';
 import { SilentExit } from '../failure.js';
@@ -12,6 +12,7 @@ interface Flags {
   readonly dataDir?: string;
   readonly dockerHost?: string;
   readonly runtime?: string;
+  readonly witness?: boolean;
 }
 
 export function configure(command: Command, context: CliContext): void {
@@ -22,6 +23,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('--data-dir <dir>', 'Where the data will be (default: /var/lib/skein; SKEIN_DATA_DIR)')
     .option('--docker-host <url>', 'Address of the Docker Engine (SKEIN_DOCKER_HOST, DOCKER_HOST)')
     .option('--runtime <name>', 'What will run containers: docker or containerd (default: docker; SKEIN_RUNTIME)')
+    .option('--witness', 'It will only vote, and needs nothing that runs pods (SKEIN_WITNESS)')
     .action(async (flags: Flags) => {
       const findings = await examine(flags, context);
       context.stdout.write(report(findings));
@@ -31,12 +33,15 @@ export function configure(command: Command, context: CliContext): void {
 
 export async function examine(settings: Flags, { env }: CliContext): Promise<Finding[]> {
   const config = loadConfig({ ...settings }, { ...env, SKEIN_JOIN: undefined }, undefined);
-  const engine =
-    config.runtime === 'containerd'
-      ? { name: 'containerd', package: 'containerd', problem: await pingContainerd(config.containerdAddress) }
-      : { name: 'Docker Engine', package: 'docker.io', problem: await pingDocker(config.dockerHost) };
+  const engine = config.witness ? undefined : await engineOf(config);
   const facts = { path: env['PATH'] ?? '', dataDir: config.dataDir, engine, hasNetwork: hasNetwork() };
   return judge(await readMachine(systemCommand, facts));
+}
+
+async function engineOf(config: AgentConfig): Promise<EngineFacts> {
+  return config.runtime === 'containerd'
+    ? { name: 'containerd', package: 'containerd', problem: await pingContainerd(config.containerdAddress) }
+    : { name: 'Docker Engine', package: 'docker.io', problem: await pingDocker(config.dockerHost) };
 }
 
 const MARKS = { ok: 'ok     ', warning: 'warning', error: 'ERROR  ' } as const;

@@ -3,10 +3,11 @@ import { existsSync } from 'node:fs';
 import { readlink } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { parseDocument } from 'yaml';
-import { loadConfig } from '../../agent/config.js';
+import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import { checkToken } from '../../agent/preflight.js';
 import { systemCommand, runOrThrow } from '../../base/command.js';
-import { listImages, loadImages, type EnginePlace } from '../../installation/containers.js';
+import type { Finding } from '../../installation/checks.js';
+import { listImages, loadImages } from '../../installation/containers.js';
 import { install, startService } from '../../installation/install.js';
 import { COMMAND, JOIN_TOKEN } from '../../installation/layout.js';
 import { lookBefore, readBefore } from '../../installation/observe.js';
@@ -47,11 +48,12 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
   });
   const { text, joinToken } = configText(settings, join, context);
   const place = placeIn(text);
+  if (place.witness && image.length > 0) throw new CliError('a witness runs no pods: it takes no --image', 2);
   await makeFit(place, withDocker === true, context);
   if (image.length > 0) say('loading images');
   await loadImages(context.clock, place, image);
   const known = await readBefore();
-  const before = known ? undefined : await lookBefore(await listImages(context.clock, place));
+  const before = known ? undefined : await lookBefore(place.witness ? [] : await listImages(context.clock, place));
   const link = await readlink(COMMAND).catch(() => undefined);
   const hasOtherCommand = existsSync(COMMAND) && !link?.startsWith('/opt/skein/');
   await install({ command: systemCommand, say }, OWN_ROOT, process.execPath, {
@@ -71,6 +73,10 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
       { cause },
     );
   }
+  if (place.witness)
+    return void context.stdout.write(
+      'This machine is a witness of the cluster. It starts with each boot; `skein status` on any other shows it.\n',
+    );
   context.stdout
     .write(`This machine is a peer${joinToken === undefined ? '' : ' of the cluster'}. It starts with each boot.
 
@@ -82,18 +88,13 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
 }
 
 /** Finds what is missing; installs it when asked to, else says how. */
-async function makeFit(place: EnginePlace, withDocker: boolean, context: CliContext): Promise<void> {
+async function makeFit(place: AgentConfig, withDocker: boolean, context: CliContext): Promise<void> {
   const say = progress(context);
   let findings = await examine(place, context);
-  const packages = findings.flatMap((finding) => finding.packages ?? []);
-  if (withDocker && packages.length > 0) {
-    if (!findings.some(({ remedy }) => remedy?.startsWith('apt-get'))) {
-      throw new CliError(
-        '--with-docker knows Debian and Ubuntu only: install Docker Engine by its own manual, then run this again',
-      );
-    }
-    say(`installing ${packages.join(', ')}`);
-    await installPackages(packages);
+  if (withDocker) {
+    await bring(findings, 'error', say);
+    // An agent works without these, also where they cannot be had.
+    await bring(findings, 'warning', say).catch((error: Error) => say(`going on without them: ${error.message}`));
     findings = await examine(place, context);
   }
   const problems = findings.filter(({ level }) => level !== 'ok');
@@ -101,6 +102,20 @@ async function makeFit(place: EnginePlace, withDocker: boolean, context: CliCont
   if (problems.some(({ level }) => level === 'error')) {
     throw new CliError('this machine cannot be a peer yet: see above; --with-docker installs what is missing');
   }
+}
+
+async function bring(all: readonly Finding[], level: Finding['level'], say: (text: string) => void): Promise<void> {
+  const findings = all.filter((finding) => finding.level === level);
+  const packages = findings.flatMap((finding) => finding.packages ?? []);
+  if (packages.length === 0) return;
+  if (!findings.some(({ remedy }) => remedy?.startsWith('apt-get'))) {
+    if (level !== 'error') return;
+    throw new CliError(
+      '--with-docker knows Debian and Ubuntu only: install Docker Engine by its own manual, then run this again',
+    );
+  }
+  say(`installing ${packages.join(', ')}`);
+  await installPackages(packages);
 }
 
 async function installPackages(packages: readonly string[]): Promise<void> {
@@ -133,7 +148,7 @@ function configText(settings: Record<string, unknown>, join: string | undefined,
 }
 
 /** Of settings that are good, or will be when the token's file is there. */
-function placeIn(text: string): EnginePlace {
+function placeIn(text: string): AgentConfig {
   const values = (parseDocument(text).toJS() ?? {}) as Record<string, unknown>;
   return loadConfig({ ...values, join: undefined }, {}, undefined);
 }

@@ -55,6 +55,8 @@ export async function remove(flags: RemovalFlags, everything: boolean, context: 
   else await confirm(`This ends all pods on this machine and deletes ${what}.`, flags, context);
   const say = progress(context);
   if (node !== undefined && !keepData) await leave(node, dataDir, context);
+  if (config.witness && !keepData)
+    say(`a witness cannot tell the others that it leaves: run there: skein peer remove ${config.name}`);
   const failures = await removeAgent(
     { clock: context.clock, command: systemCommand, say },
     { engine: config, logs: logDirectoryOf(config), everything, keepData },
