@@ -20,6 +20,7 @@ import { scheduler } from './scheduler.js';
 import { store } from './store.js';
 import { volumes } from './volumes.js';
 import { watch } from './watch.js';
+import { witness } from './witness.js';
 import { writes } from './writes.js';
 
 const BENCHES: readonly Bench[] = [
@@ -40,6 +41,7 @@ const BENCHES: readonly Bench[] = [
   failover,
   rebuild,
   volumes,
+  witness,
 ];
 
 const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--seconds N]

@@ -76,6 +76,17 @@ const besides = {
   },
 };
 
+/** An `import` of it evaluates all that it exports, from Node.js 22 on a whole client of WebSockets; `require` leaves that until it is used. */
+const lazyHttp = {
+  name: 'lazy-http',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /^(node:)?http$/ }, ({ kind }) =>
+      kind === 'import-statement' ? { path: 'http', namespace: 'required' } : undefined,
+    );
+    onLoad({ filter: /.*/, namespace: 'required' }, () => ({ contents: "module.exports = require('node:http')" }));
+  },
+};
+
 const options = {
   bundle: true,
   platform: 'node',
@@ -104,7 +115,7 @@ const { metafile } = await build({
       `__dirname=SKEIN_BUNDLE,__filename=SKEIN_BUNDLE+'x.js';`,
     ].join(''),
   },
-  plugins: [ownModules, besides],
+  plugins: [ownModules, besides, lazyHttp],
 });
 const { metafile: ofRare } = await build({
   ...options,

@@ -31,14 +31,25 @@ export const ALLOCATOR = {
 /** For who keeps small things out of large messages: less of what was between them stays. */
 const FRUGAL_ALLOCATOR = { ...ALLOCATOR, MALLOC_MMAP_THRESHOLD_: '16384' } as const;
 
+/** Code is interpreted: compilers take 10 MB, with their own code, and gain nothing for who mostly waits. */
+const FRUGAL = [
+  '--semi-space-growth-factor=1',
+  '--optimize-for-size',
+  '--no-turbofan',
+  '--no-maglev',
+  '--no-sparkplug',
+];
+/** With what counts only when it is told before the start. */
+const FRUGAL_START = [...FRUGAL, '--max-semi-space-size=1', '--single-threaded', '--liftoff-only'];
+
 /**
- * Starts this program anew in the same process, with an allocator that keeps little, unless somebody else than the service's unit has told it
+ * Starts this program anew in the same process, with an allocator and an engine that keep little, unless somebody else than the service's unit has told the allocator
  * how to be. Node.js can do so from 22.15 on; before, nothing happens.
  */
 export function restartFrugal(): void {
   const { execve } = process as { execve?: (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never };
   if (!execve || Object.entries(ALLOCATOR).some(([name, value]) => (process.env[name] ?? value) !== value)) return;
-  const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const args = [process.execPath, ...FRUGAL_START, ...process.execArgv, ...process.argv.slice(1)];
   execve.call(process, process.execPath, args, { ...process.env, ...FRUGAL_ALLOCATOR });
 }
 
@@ -48,6 +59,5 @@ export function keepAllocatorToItself(): void {
 }
 
 export function saveMemory(): void {
-  setFlagsFromString('--semi-space-growth-factor=1');
-  setFlagsFromString('--optimize-for-size');
+  for (const flag of FRUGAL) setFlagsFromString(flag);
 }
