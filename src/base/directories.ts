@@ -2,7 +2,7 @@
  * Directories where users say. Node's own `mkdir` with `recursive` never ends, and takes a whole processor, where nothing can be made, as below
  * `/proc`: what a directory is missing for is then not its parent.
  */
-import { mkdir, stat } from 'node:fs/promises';
+import { mkdir, open, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 /** Makes a directory with all above it, as `mkdir -p` does; one that is there stays as it is. */
@@ -11,6 +11,25 @@ export async function makeDirectories(path: string, mode = 0o777): Promise<void>
   await makeDirectories(dirname(path), mode);
   if (await madeOne(path, mode)) return;
   throw Object.assign(new Error(`no directory can be made in ${dirname(path)}`), { code: 'ENOTSUP', path });
+}
+
+/** Renames within a directory, so that a power failure does not undo it. What the name stands for must be on the disk before. */
+export async function renameForGood(from: string, to: string): Promise<void> {
+  await rename(from, to);
+  await syncDirectory(dirname(to));
+}
+
+/** Resolves when the names in it are on the disk. */
+export async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
+  try {
+    await directory.sync();
+  } catch (error) {
+    // Some file systems of networks have nothing of the kind.
+    if (!['EINVAL', 'ENOTSUP'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+  } finally {
+    await directory.close();
+  }
 }
 
 /** False when something above it is missing. */

@@ -1,6 +1,8 @@
 /** Saves a backup as it comes from a peer, and reads it again from disk. */
 import { createReadStream } from 'node:fs';
 import { link, open, rm, type FileHandle } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { syncDirectory } from '../../base/directories.js';
 import { readBackup, type BackupHeader } from '../../store/backup/backup-file.js';
 import type { ObjectRecord } from '../../store/record.js';
 import { FileSealer, openSealed } from './sealed-file.js';
@@ -29,6 +31,7 @@ export async function saveBackup(
     await handle.sync();
     // Unlike a rename, this fails when somebody else made the file meanwhile.
     await link(partial, file);
+    await syncDirectory(dirname(file));
     return summary;
   } finally {
     await handle.close();

@@ -7,9 +7,9 @@
  * begin far above those of the backup.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, open, rename, rm } from 'node:fs/promises';
+import { mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { makeDirectories } from '../../base/directories.js';
+import { makeDirectories, syncDirectory } from '../../base/directories.js';
 import { fillStore } from '../../store/backup/restored-store.js';
 import { LevelDisk, markOf } from '../../store/level-disk.js';
 import type { ObjectRecord } from '../../store/record.js';
@@ -95,13 +95,4 @@ async function putAside(dataDir: string, names: readonly string[]): Promise<stri
   await mkdir(aside, { mode: 0o700 });
   for (const name of names) await rename(join(dataDir, name), join(aside, name));
   return aside;
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
 }

@@ -1,7 +1,8 @@
 /** Who a witness is: one file in its data directory, with its own key and what the cluster gave it. No key of the cluster is among it. */
-import { open, readFile, rename } from 'node:fs/promises';
+import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
+import { renameForGood } from '../../base/directories.js';
 import type { MeshKeys } from '../../p2p/libp2p/identity.js';
 import { hasIdentity } from '../../security/ca/has-identity.js';
 import { FORMATS } from '../../store/formats.js';
@@ -93,5 +94,5 @@ async function save(dataDir: string, { peerKey, membership, clusterSecret, ...re
   } finally {
     await file.close();
   }
-  await rename(`${path}.new`, path);
+  await renameForGood(`${path}.new`, path);
 }

@@ -1,10 +1,10 @@
 /** `skein volume save|load`: the files of claims, out of the cluster and into one that was restored. */
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { readdir, rename, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
-import { makeDirectories } from '../../base/directories.js';
+import { makeDirectories, renameForGood } from '../../base/directories.js';
 import { isNotFound } from '../../api/errors.js';
 import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
 import { homesOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
@@ -53,8 +53,8 @@ export async function saveVolumes(client: HttpClient, directory: string, context
     const path = archivePath(await machineOf(client, volume), volume);
     try {
       const content = await client.connection.stream({ path, accept: 'application/x-tar' });
-      await pipeline(content, createWriteStream(`${file}.part`, { mode: 0o600 }));
-      await rename(`${file}.part`, file);
+      await pipeline(content, createWriteStream(`${file}.part`, { mode: 0o600, flush: true }));
+      await renameForGood(`${file}.part`, file);
     } catch (cause) {
       await rm(`${file}.part`, { force: true });
       throw new CliError(`cannot save the files of ${namespace}/${name}: ${systemText(cause)}`, 1, { cause });

@@ -2,8 +2,9 @@
  * Who this machine is, on disk: `<data>/pki/`, files 0600, folder 0700. `identity.json` is written last, so that a
  * directory either holds a whole identity or none.
  */
-import { chmod, mkdir, open, readFile, rename } from 'node:fs/promises';
+import { chmod, mkdir, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { renameForGood } from '../../base/directories.js';
 import { SUMMARY_FILE } from './has-identity.js';
 import type { ClusterFacts } from './join-protocol.js';
 import { certificateHash, isSignedBy, keyMatches } from './pem.js';
@@ -146,7 +147,7 @@ async function writeWhole(path: string, content: string | Uint8Array): Promise<v
   } finally {
     await file.close();
   }
-  await rename(temporary, path);
+  await renameForGood(temporary, path);
 }
 
 function keysOf<T extends object>(value: T): (keyof T)[] {

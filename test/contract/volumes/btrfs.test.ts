@@ -75,6 +75,55 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await rebooted.find('data'), undefined);
   });
 
+  /** The machine after a power failure at this moment: its disk has what has reached the file, and nothing of what was in memory. */
+  async function powerFails({ directory, pool }: Awaited<ReturnType<typeof machine>>) {
+    const file = join(directory, 'volumes/pool.img');
+    execFileSync('cp', ['--sparse=always', file, `${file}.then`]);
+    execFileSync('umount', [pool.mount]);
+    execFileSync('mv', [`${file}.then`, file]);
+    return new MachinePool({ command: systemCommand, log: silentLogger }, { root: directory, fileBytes: 0 });
+  }
+  async function snapshotsOf(pool: MachinePool) {
+    const snapshots = new Snapshots(systemCommand, (await pool.btrfs()).root);
+    await snapshots.prepare();
+    return snapshots;
+  }
+  const rowsOf = async (pool: MachinePool, volume: string) =>
+    join((await pool.find(volume)) ?? assert.fail(`there is no volume ${volume}`), 'rows');
+  const ROWS = Buffer.alloc(MIB, 'row ');
+  const FIRST = { term: 1, count: 1 };
+
+  it('are there after a power failure as soon as they are made', async () => {
+    const one = await machine();
+    await one.pool.create('data', 20 * MIB);
+    const { capacityBytes } = await (await powerFails(one)).use('data');
+    assert.equal(capacityBytes, 20 * MIB);
+  });
+
+  it('keep through a power failure what was synced right after they were made from a snapshot', async () => {
+    const one = await machine();
+    await one.pool.create('data', 20 * MIB);
+    const snapshots = await snapshotsOf(one.pool);
+    await snapshots.take('data', FIRST);
+    await (await one.pool.btrfs()).pool.restore('restored', 20 * MIB, await snapshots.pathOf('data', FIRST));
+    await writeFile(await rowsOf(one.pool, 'restored'), ROWS, { flush: true });
+    assert.ok(ROWS.equals(await readFile(await rowsOf(await powerFails(one), 'restored'))));
+  });
+
+  it('have copies that are whole after a power failure as soon as they are received', async () => {
+    const [one, two] = [await machine(), await machine()];
+    await one.pool.create('data', 20 * MIB);
+    await writeFile(await rowsOf(one.pool, 'data'), ROWS);
+    const [here, there] = [await snapshotsOf(one.pool), await snapshotsOf(two.pool)];
+    await here.take('data', FIRST);
+    await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal));
+    // Whatever else happens on that disk writes down names, though not the content of files.
+    await two.pool.create('other', MIB);
+    await there.take('other', FIRST);
+    const copy = await (await snapshotsOf(await powerFails(two))).pathOf('data', FIRST);
+    assert.ok(ROWS.equals(await readFile(join(copy, 'rows'))));
+  });
+
   it('are plain directories beside the others where that is asked for', async () => {
     const { directory, pool } = await machine();
     await pool.create('busy', MIB, true);
@@ -138,6 +187,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       spec: { capacity: { storage: '10Mi' }, csi: { driver: SKEIN_DRIVER, volumeHandle: 'data' } },
     };
     const answer = archivesHandler({
+      command: systemCommand,
       pool,
       log: silentLogger,
       node: 'here',
@@ -174,6 +224,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       assert.deepEqual(await readdir(dirname(path)), []);
       await writeFile(join(files, 'below/large'), 'small');
       assert.equal((await load()).status, 204);
+      assert.equal(await readFile(join(path, 'below/large'), 'utf8'), 'small');
+      await (await powerFails({ pool, directory })).find('data');
       assert.equal(await readFile(join(path, 'below/large'), 'utf8'), 'small');
     } finally {
       server.close();

@@ -8,10 +8,12 @@
  */
 import { spawn } from 'node:child_process';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { readdir, rename } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import type { Command } from '../../../base/command.js';
+import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { capacityOf, DIRECTORY, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
@@ -19,10 +21,12 @@ import type { Lister } from '../../../client/informer.js';
 import { feed } from '../feed.js';
 import { emptyTree } from '../mounts.js';
 import type { VolumePool } from '../pool/volume-pool.js';
+import { writeBack } from '../write-back.js';
 
 export const ARCHIVES_PATH = '/skein/v1/volume-archives/';
 
 export interface VolumeArchivesDeps {
+  readonly command: Command;
   readonly log: Logger;
   readonly node: string;
   readonly pool: VolumePool;
@@ -72,7 +76,11 @@ async function save({ pool, node, frozen }: VolumeArchivesDeps, volume: string, 
   });
 }
 
-async function load({ pool, node, volumes }: VolumeArchivesDeps, volume: string, content: Readable): Promise<void> {
+async function load(
+  { command, pool, node, volumes }: VolumeArchivesDeps,
+  volume: string,
+  content: Readable,
+): Promise<void> {
   const present = volumes.get('', volume);
   if (present?.spec?.csi?.driver !== SKEIN_DRIVER || !homesOf(present).includes(node)) {
     throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
@@ -91,7 +99,8 @@ async function load({ pool, node, volumes }: VolumeArchivesDeps, volume: string,
       content,
       undefined,
     );
-    if (isNew) await rename(path, join(dirname(path), volume));
+    await writeBack(command, path);
+    if (isNew) await renameForGood(path, join(dirname(path), volume));
   } catch (error) {
     // Half of the files would be taken for all of them. A volume that was here stays: pods have it already.
     await (isNew ? pool.remove(name) : emptyTree(path));

@@ -4,9 +4,10 @@
  * A volume has its final name only when it is complete, and loses it before its data goes: whoever is killed in between leaves a
  * name with a dot in front, which {@link BtrfsPool.sweep} removes.
  */
-import { chmod, mkdir, readdir, rename, stat, statfs } from 'node:fs/promises';
+import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../base/command.js';
+import { renameForGood } from '../../../base/directories.js';
 import { errorText } from '../../../base/log.js';
 import {
   checkVolumeName,
@@ -47,7 +48,7 @@ export class BtrfsPool implements VolumePool {
     await this.btrfs('subvolume', 'create', path);
     await this.btrfs('qgroup', 'limit', String(bytes), path);
     await chmod(path, 0o777);
-    await rename(path, join(this.root, name));
+    await renameForGood(path, join(this.root, name));
   }
 
   /** A volume with the content of a snapshot of this file system. There must be none of that name. */
@@ -56,7 +57,7 @@ export class BtrfsPool implements VolumePool {
     if (await exists(path)) await this.delete(path);
     await this.btrfs('subvolume', 'snapshot', snapshot, path);
     await this.btrfs('qgroup', 'limit', String(bytes), path);
-    await rename(path, join(this.root, name));
+    await renameForGood(path, join(this.root, name));
   }
 
   async find(name: string): Promise<string | undefined> {
@@ -84,7 +85,7 @@ export class BtrfsPool implements VolumePool {
     if (!path) return;
     const going = join(this.root, `${GOING}${name}`);
     if (await exists(going)) await this.delete(going);
-    await rename(path, going);
+    await renameForGood(path, going);
     await this.delete(going);
   }
 

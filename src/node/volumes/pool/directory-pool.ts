@@ -2,6 +2,7 @@
 import { chmod, mkdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../base/command.js';
+import { renameForGood } from '../../../base/directories.js';
 import {
   checkVolumeName,
   emptyDirectories,
@@ -26,7 +27,7 @@ export class DirectoryPool implements VolumePool {
     const making = join(this.root, `.making-${name}`);
     await mkdir(making, { recursive: true });
     await chmod(making, 0o777);
-    await rename(making, join(this.root, name));
+    await renameForGood(making, join(this.root, name));
   }
 
   async find(name: string): Promise<string | undefined> {

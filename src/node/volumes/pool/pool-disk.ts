@@ -1,6 +1,7 @@
 /** What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for volumes alone. */
 import { open, stat } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../base/command.js';
+import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { PoolError } from './volume-pool.js';
 
@@ -31,7 +32,7 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
       await handle.close();
       // Two copies of each record would be in one file of one disk, and cost every fsync twice.
       await run('mkfs.btrfs', '--quiet', '--force', '--metadata', 'single', '--label', LABEL, making);
-      await run('mv', making, file);
+      await renameForGood(making, file);
       log.info('made a file for volumes', { file, megabytes: Math.floor(size / 2 ** 20) });
     }
     // One file on two loop devices would be two disks with one identity.

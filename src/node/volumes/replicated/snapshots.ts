@@ -5,12 +5,14 @@
  * `btrfs send` and `receive` stream; all else goes through the launcher.
  */
 import { spawn } from 'node:child_process';
-import { mkdir, readdir, rename, stat } from 'node:fs/promises';
+import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { runOrThrow, type Command } from '../../../base/command.js';
+import { renameForGood } from '../../../base/directories.js';
 import { feed } from '../feed.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
+import { writeBack } from '../write-back.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 const TIMEOUT_MS = 60_000;
@@ -113,7 +115,7 @@ export class Snapshots {
     return child.stdout;
   }
 
-  /** Takes in what {@link send} made elsewhere. Complete when this resolves. `isWanted` is asked when all is there. */
+  /** Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there. */
   async receive(
     volume: string,
     number: SnapshotNumber,
@@ -132,11 +134,13 @@ export class Snapshots {
     try {
       if (await exists(path)) await this.delete(path);
       await this.receiveInto(content);
+      // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
+      await writeBack(this.command, path);
       if (!isWanted()) {
         await this.delete(path);
         throw new Error(`nobody wants ${name} any more`);
       }
-      await rename(path, `${path}${DONE}`);
+      await renameForGood(path, `${path}${DONE}`);
     } finally {
       this.receiving.delete(name);
     }
