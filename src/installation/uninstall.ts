@@ -2,7 +2,7 @@
  * Takes an agent and what it made off this machine. Works with whatever is there: after a half-way installation, after a half-way
  * removal, without a service at all. The program itself goes last, and only when nothing else is left.
  */
-import { readFile, rm } from 'node:fs/promises';
+import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import type { Command } from '../base/command.js';
@@ -10,6 +10,7 @@ import { takeAll } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';
 import { removeKeptLogs } from '../node/logs/pod-logs.js';
+import { removeDataDirectory } from './data-directory.js';
 import { UNIT_NAME } from './layout.js';
 import { readBefore, readTraces } from './observe.js';
 import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './traces.js';
@@ -69,14 +70,14 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
     } else failures.push(`containers: ${(error as Error).message}`);
   }
   say('removing its network');
-  const traces = await readTraces(command, dataDir);
+  const traces = await readTraces(command, await realpath(dataDir).catch(() => dataDir));
   failures.push(...(await takeAll(command, planNetworkRemoval(traces, before))).map(({ message }) => message));
   if (!keepData) {
     say(`deleting ${dataDir}`);
     if (node !== undefined) {
       await removeKeptLogs(removal.logs, node).catch((error: Error) => void failures.push(error.message));
     }
-    await rm(dataDir, { recursive: true, force: true }).catch((error: Error) => void failures.push(error.message));
+    await removeDataDirectory(command, dataDir).catch((error: Error) => void failures.push(error.message));
   }
   if (!everything) return failures;
   say('removing the service');

@@ -1,0 +1,28 @@
+/** The removal of an agent's data directory. */
+import { lstat, readdir, realpath, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { runOrThrow, type Command } from '../base/command.js';
+import { mountPoints } from '../node/volumes/mounts.js';
+
+/** Where a data directory on btrfs has subvolumes that can only be read, which go by btrfs' own command alone. */
+const SUBVOLUMES = ['snapshots', 'copies', 'volumes'].map((name) => join('volumes/btrfs', name));
+/** The inode of every subvolume's root. */
+const SUBVOLUME_INODE = 256;
+
+/** Throws, and deletes nothing, while anything is mounted in it: that is other people's data. A disk of its own is left empty. */
+export async function removeDataDirectory(command: Command, dataDir: string): Promise<void> {
+  if (!(await lstat(dataDir).catch(() => undefined))?.isDirectory()) return rm(dataDir, { force: true });
+  const path = await realpath(dataDir);
+  const mounts = await mountPoints();
+  const within = mounts.find((point) => point.startsWith(`${path}/`));
+  if (within !== undefined) throw new Error(`${dataDir} is not deleted: ${within} is still mounted`);
+  for (const folder of SUBVOLUMES) {
+    for (const name of await readdir(join(path, folder)).catch(() => [])) {
+      const entry = join(path, folder, name);
+      if ((await lstat(entry)).ino === SUBVOLUME_INODE)
+        await runOrThrow(command, 'btrfs', ['subvolume', 'delete', entry]);
+    }
+  }
+  const all = mounts.includes(path) ? (await readdir(path)).map((name) => join(path, name)) : [path];
+  for (const entry of all) await rm(entry, { recursive: true, force: true });
+}
