@@ -99,11 +99,13 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     await rm(directory, { recursive: true, force: true });
   });
 
-  const attach = () =>
+  const attach = (
+    status: NonNullable<VolumeAttachment['status']> = { attached: true, attachmentMetadata: { device: 'sdx' } },
+  ) =>
     client.seed<VolumeAttachment>(VOLUMEATTACHMENTS, {
       metadata: { name: attachmentName('handle-1', DRIVER, 'n1') },
       spec: { attacher: DRIVER, nodeName: 'n1', source: { persistentVolumeName: 'pv-1' } },
-      status: { attached: true, attachmentMetadata: { device: 'sdx' } },
+      status,
     });
 
   it('registers, and the cluster knows it by its CSINode and the topology of the Node', async () => {
@@ -162,15 +164,22 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     }
   });
 
+  it('has its volume given back when it was never attached, and when taking it back failed at first', async () => {
+    attach({ attached: false, attachError: { message: 'no such disk' } });
+    await assert.rejects(createVolumes().publish(pod('a'), volume, false, directory), /no such disk/);
+    driver.fail = (method) => assert.notEqual(method, 'unstage', 'the disk is busy');
+    await assert.rejects(createVolumes().release('a'), /the disk is busy/);
+    assert.deepEqual(held, ['pv-1']);
+    driver.fail = undefined;
+    await createVolumes().release('a');
+    assert.deepEqual([held, await paths().all()], [[], []]);
+  });
+
   it('says why a pod waits: no driver, not attached, or a mode that the driver does not have', async () => {
     const volumes = createVolumes();
     const other = { ...volume, spec: { ...volume.spec, csi: { driver: 'other', volumeHandle: 'x' } } };
     await assert.rejects(volumes.publish(pod('a'), other, false, directory), /driver name other not found in the list/);
-    client.seed<VolumeAttachment>(VOLUMEATTACHMENTS, {
-      metadata: { name: attachmentName('handle-1', DRIVER, 'n1') },
-      spec: { attacher: DRIVER, nodeName: 'n1', source: { persistentVolumeName: 'pv-1' } },
-      status: { attached: false, attachError: { message: 'no such disk' } },
-    });
+    attach({ attached: false, attachError: { message: 'no such disk' } });
     await assert.rejects(volumes.publish(pod('a'), volume, false, directory), /Attach failed .* no such disk/);
     const inline = { name: 'scratch', csi: { driver: DRIVER } };
     await assert.rejects(volumes.publishInline(pod('a'), inline, directory), /volume mode "Ephemeral" not supported/);

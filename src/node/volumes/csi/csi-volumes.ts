@@ -15,7 +15,7 @@ import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../base/command.js';
-import { errorText, type Logger } from '../../../base/log.js';
+import { Turns } from '../../../base/turns.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, needsAttachment } from '../../../api/storage/attachments.js';
 import { capacityOf, grantedOf } from '../../../api/storage/claims.js';
@@ -45,7 +45,6 @@ import type { CsiDriver, DriverRegistry } from './driver-registry.js';
 export interface CsiVolumesDeps {
   readonly client: Client;
   readonly clock: Clock;
-  readonly log: Logger;
   readonly command: Command;
   readonly objects: ObjectSource;
   readonly tokens: Pick<ServiceAccountTokens, 'token'>;
@@ -70,7 +69,7 @@ const ATTACH_WAIT_MS = 15_000;
 const ATTACH_LOOK_MS = 250;
 
 export class CsiVolumes {
-  private readonly turns = new Map<string, Promise<unknown>>();
+  private readonly turns = new Turns();
 
   constructor(
     private readonly deps: CsiVolumesDeps,
@@ -91,7 +90,7 @@ export class CsiVolumes {
   async release(uid: string): Promise<void> {
     const { paths } = this.deps;
     for (const note of await paths.of(uid)) {
-      await this.inTurn(note.volumeHandle, () => this.unpublish(uid, note));
+      await this.turns.take(note.volumeHandle, () => this.unpublish(uid, note));
     }
     for (const part of ['volumes/kubernetes.io~csi', 'volumes', '']) {
       await rmdir(join(paths.podDirectory(uid), part)).catch(() => undefined);
@@ -120,7 +119,7 @@ export class CsiVolumes {
   }
 
   private async publishOne(pod: Pod, volume: CsiVolume, readOnly: boolean, directory: string) {
-    const { drivers, client } = this.deps;
+    const { drivers, client, paths } = this.deps;
     const driver = drivers.find(volume.driver);
     if (!driver) {
       throw new VolumeError(`driver name ${volume.driver} not found in the list of registered CSI drivers`);
@@ -128,9 +127,20 @@ export class CsiVolumes {
     const { items } = await client.list<CSIDriver>(CSIDRIVERS, { resourceVersion: '0' });
     const declared = items.find(({ metadata }) => metadata.name === volume.driver);
     checkLifecycle(volume, declared);
+    // First of all, and removed last: whatever is done from here on is undone by it.
+    const target = paths.target(pod.metadata.uid ?? '', volume.name);
+    await this.turns.take(volume.handle, async () => {
+      if ((await mountPoints()).includes(target)) return;
+      await paths.note(target, {
+        driverName: volume.driver,
+        volumeHandle: volume.handle,
+        specVolID: volume.name,
+        volumeLifecycleMode: volume.persistent ? 'Persistent' : 'Ephemeral',
+      });
+    });
     // Before the turn: it may take a while until another node has let go, and this pod's other volumes wait for that too.
     if (isExclusive(volume)) await this.deps.leases.acquire(volume.name);
-    return this.inTurn(volume.handle, async () => {
+    return this.turns.take(volume.handle, async () => {
       const attached = volume.persistent && needsAttachment(volume.persistent, declared);
       const publishContext = attached ? await this.attachment(volume) : {};
       const published = await this.publishNow(pod, volume, { driver, declared, publishContext, readOnly, directory });
@@ -170,12 +180,6 @@ export class CsiVolumes {
         publishContext,
         volumeCapability: capabilityOf(volume, driver.can, group),
       };
-      await paths.note(target, {
-        driverName: volume.driver,
-        volumeHandle: volume.handle,
-        specVolID: volume.name,
-        volumeLifecycleMode: volume.persistent ? 'Persistent' : 'Ephemeral',
-      });
       const stages = driver.can.stage && volume.persistent !== undefined;
       if (stages) {
         await mkdir(staging, { recursive: true, mode: 0o750 });
@@ -202,7 +206,7 @@ export class CsiVolumes {
   }
 
   private async unpublish(uid: string, note: VolumeNote): Promise<void> {
-    const { paths, clock, drivers, log } = this.deps;
+    const { paths, clock, drivers } = this.deps;
     const { driverName, volumeHandle: volumeId, specVolID } = note;
     const target = paths.target(uid, specVolID);
     const driver = drivers.find(driverName);
@@ -211,9 +215,14 @@ export class CsiVolumes {
     // Drivers are to remove the place, and some do not. Never what is still mounted there.
     if ((await mountPoints()).includes(target)) throw new Error(`${target} is still mounted`);
     await rmdir(target).catch(() => undefined);
+    const users = (await paths.all()).filter((one) => one.volumeHandle === volumeId && one.driverName === driverName);
+    if (users.length <= 1 && note.volumeLifecycleMode !== 'Ephemeral') await this.leave(driver, note);
     await rm(dirname(target), { recursive: true, force: true });
-    const others = (await paths.all()).some((one) => one.volumeHandle === volumeId && one.driverName === driverName);
-    if (others || note.volumeLifecycleMode === 'Ephemeral') return;
+  }
+
+  /** The last pod of this node has let go. */
+  private async leave(driver: CsiDriver, { driverName, volumeHandle: volumeId, specVolID }: VolumeNote): Promise<void> {
+    const { paths, clock } = this.deps;
     const staging = paths.staging(driverName, volumeId);
     if (driver.can.stage) {
       await forgiving(callDriver(clock, driver.endpoint, METHODS.unstage, { volumeId, stagingTargetPath: staging }));
@@ -221,10 +230,7 @@ export class CsiVolumes {
       await rmdir(staging).catch(() => undefined);
       await rmdir(dirname(staging)).catch(() => undefined);
     }
-    await this.deps.leases.release(specVolID).catch((error: unknown) => {
-      // Others may have it when its time is over.
-      log.debug('a volume was not given back', { volume: specVolID, error: errorText(error) });
-    });
+    await this.deps.leases.release(specVolID);
   }
 
   /** What the driver says of the volume's way to this node. */
@@ -301,17 +307,6 @@ export class CsiVolumes {
       made[audience] = { token, expirationTimestamp: expires };
     }
     return { 'csi.storage.k8s.io/serviceAccount.tokens': JSON.stringify(made) };
-  }
-
-  private async inTurn<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const before = this.turns.get(key) ?? Promise.resolve();
-    const mine = before.catch(() => undefined).then(work);
-    this.turns.set(key, mine);
-    try {
-      return await mine;
-    } finally {
-      if (this.turns.get(key) === mine) this.turns.delete(key);
-    }
   }
 }
 
