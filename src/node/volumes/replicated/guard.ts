@@ -68,11 +68,15 @@ while [ $idle -lt 30 ]; do
     pattern= volume=
     { read -r deadline && IFS= read -r pattern; IFS= read -r volume; } <"$file"
     [ -n "$pattern" ] && [ "\${up%%.*}" -ge "$deadline" ] || continue
-    : >"\${file%.hold}.ended"
-    # An engine may still start what it was asked for before: that finds a volume that can only be read, and is killed too.
-    if [ -n "$volume" ]; then btrfs property set -t subvol "$volume" ro true; else freeze "$pattern" "\${file%.hold}.frozen"; fi
-    end "$pattern" && [ "\${up%%.*}" -ge $((deadline + 60)) ] && rm -f "$file"
+    # Side by side, and whatever the disk does: it may be full, take no writes, or hang.
+    (
+      timeout -s KILL 0.5 touch "\${file%.hold}.ended"
+      # An engine may still start what it was asked for before: that finds a volume that can only be read, and is killed too.
+      if [ -n "$volume" ]; then timeout -s KILL 1 btrfs property set -t subvol "$volume" ro true; else freeze "$pattern" "\${file%.hold}.frozen"; fi
+      end "$pattern" && [ "\${up%%.*}" -ge $((deadline + 60)) ] && rm -f "$file"
+    ) 9>&- &
   done
+  wait
   sleep 1
 done
 find . -name '*.ended' -mmin +60 -exec rm -f {} +
@@ -131,8 +135,10 @@ export class Guard {
   /** Resolves when nobody on this machine writes to the volume any more. */
   async end(volume: string): Promise<void> {
     checkVolumeName(volume);
-    await mkdir(this.directory, { recursive: true, mode: 0o700 });
-    await writeFile(this.endedFile(volume), '');
+    // Without the note they only start again later: no reason to let them write on.
+    await mkdir(this.directory, { recursive: true, mode: 0o700 })
+      .then(() => writeFile(this.endedFile(volume), ''))
+      .catch(() => undefined);
     const subvolume = await this.deps.subvolumeOf(volume);
     const frozen = subvolume === undefined ? Promise.resolve() : this.freeze(subvolume, true);
     // Whether it could be frozen or not, nobody goes on.
