@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { constants, tmpdir } from 'node:os';
@@ -14,6 +14,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { systemCommand } from '../../../src/base/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { removeDataDirectory } from '../../../src/installation/data-directory.js';
 import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { Guard } from '../../../src/node/volumes/replicated/guard.js';
@@ -122,6 +123,53 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await there.take('other', FIRST);
     const copy = await (await snapshotsOf(await powerFails(two))).pathOf('data', FIRST);
     assert.ok(ROWS.equals(await readFile(join(copy, 'rows'))));
+  });
+
+  /** A machine with a volume of these rows, and its first snapshot. */
+  async function withRows(rows: Buffer, fileBytes?: number) {
+    const { pool } = await machine(fileBytes);
+    await pool.create('data', rows.length + 20 * MIB);
+    await writeFile(await rowsOf(pool, 'data'), rows);
+    const snapshots = await snapshotsOf(pool);
+    await snapshots.take('data', FIRST);
+    return snapshots;
+  }
+
+  it('are passed on from a copy, whole or not at all', async () => {
+    const first = await withRows(ROWS);
+    const [second, third] = [await snapshotsOf((await machine()).pool), await snapshotsOf((await machine()).pool)];
+    await second.receive('data', FIRST, await first.send('data', FIRST, undefined, signal));
+    const stream = Buffer.concat(await (await second.send('data', FIRST, undefined, signal)).toArray());
+    await assert.rejects(third.receive('data', FIRST, Readable.from([stream.subarray(0, MIB / 2)])));
+    assert.deepEqual(await third.list('data'), []);
+    await third.receive('data', FIRST, await second.send('data', FIRST, undefined, signal));
+    assert.ok(ROWS.equals(await readFile(join(await third.pathOf('data', FIRST), 'rows'))));
+  });
+
+  it('go on beside a copy that does not fit, of which nothing stays', async () => {
+    const large = await withRows(Buffer.alloc(260 * MIB, 1), 1_024 * MIB);
+    const { pool } = await machine();
+    await pool.create('other', 20 * MIB);
+    const content = await large.send('data', FIRST, undefined, signal);
+    const sent = once(content, 'close');
+    await assert.rejects((await snapshotsOf(pool)).receive('data', FIRST, content), { code: 'ERR_POOL_FULL' });
+    await sent;
+    assert.deepEqual(await readdir(join(pool.mount, 'copies')), []);
+    await writeFile(await rowsOf(pool, 'other'), ROWS, { flush: true });
+  });
+
+  it('go with a data directory on btrfs, but not while they are mounted in one', async () => {
+    const { pool, directory } = await machine();
+    const root = join((await pool.btrfs()).root, 'skein');
+    await mkdir(root);
+    const inner = new MachinePool({ command: systemCommand, log: silentLogger }, { root, fileBytes: 0 });
+    await inner.create('data', 20 * MIB);
+    await writeFile(await rowsOf(inner, 'data'), ROWS);
+    await (await snapshotsOf(inner)).take('data', FIRST);
+    await assert.rejects(removeDataDirectory(systemCommand, directory), /is still mounted/);
+    assert.ok(existsSync(await rowsOf(inner, 'data')));
+    await removeDataDirectory(systemCommand, root);
+    assert.equal(existsSync(root), false);
   });
 
   it('are plain directories beside the others where that is asked for', async () => {
@@ -402,6 +450,14 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await once(await begin('data'), 'exit');
     await guard.hold('data', 60_000);
     await writeFile(join(path, 'again'), 'x');
+    // Also when no note of it can be written.
+    const note = join(directory, 'volumes/guard/data.ended');
+    await rm(note);
+    await symlink('/nowhere/at/all', note);
+    for (const end of [() => guard.end('data'), () => guard.hold('data', 1_000)]) {
+      await Promise.all([once(await writer('data'), 'exit'), end()]);
+    }
+    await guard.hold('data', 60_000);
     // A disk that takes no writes is no reason to lose the right to them: pods go on reading.
     execFileSync('mount', ['-o', 'remount,ro', pool.mount]);
     await guard.hold('data', 60_000);

@@ -62,6 +62,7 @@ export interface ProvisionerDeps {
 }
 
 const CLAIM = 'claim ';
+const FORMER = 'former ';
 const VOLUME = 'volume ';
 const SWEEP = 'sweep';
 const SWEEP_MS = 10 * 60_000;
@@ -89,12 +90,20 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       const due = volume.metadata.deletionTimestamp !== undefined || volume.status?.phase === 'Released';
       if (due && isHere(volume)) controller.queue.add(`${VOLUME}${volume.metadata.name}`);
     },
+    // A machine whose copy was made anew elsewhere is not asked to delete its own.
+    onDelete: (volume) => {
+      const { csi, persistentVolumeReclaimPolicy } = volume.spec ?? {};
+      const isDeleted = persistentVolumeReclaimPolicy === 'Delete' && volume.status?.phase === 'Released';
+      if (isDeleted && csi?.driver === SKEIN_DRIVER && annotationOf(volume, COPIES) !== undefined)
+        controller.queue.add(`${FORMER}${csi.volumeHandle}`);
+    },
   });
 
   controller.queue.add(SWEEP);
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
     if (key === SWEEP) return sweep();
+    if (key.startsWith(FORMER)) return deps.forget(key.slice(FORMER.length));
     if (key.startsWith(VOLUME)) return reclaim(volumes.get('', key.slice(VOLUME.length)));
     const { namespace, name } = splitKey(key.slice(CLAIM.length));
     const claim = claims.get(namespace, name);

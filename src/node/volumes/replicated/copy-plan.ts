@@ -4,34 +4,54 @@ import type { Node } from '../../../api/types/core-v1.js';
 export interface CopyPlan {
   /** Machines to send to now: all that live, and new ones in place of those given up. */
   readonly targets: readonly string[];
-  /** Machines that have a copy and are out of reach: still waited for. */
+  /** Machines that have a copy and keep it, whether the next one arrives or not. */
   readonly kept: readonly string[];
+  /** Those whose copies are to be made elsewhere. */
+  readonly givenUp: readonly string[];
+  readonly copies: number;
 }
 
-/** A machine that is not ready for so long is not waited for any more when another can take its place, in milliseconds. */
+/** Machines at which the last copy did not arrive. */
+export interface Refusals {
+  /** Who failed last comes last. */
+  readonly all: readonly string[];
+  /** None has for {@link REPLACE_MS}. */
+  readonly lasting: readonly string[];
+}
+
+/** A machine that is not ready, or takes no copy, for so long is not waited for any more when another can take its place, in milliseconds. */
 export const REPLACE_MS = 60_000;
 
 export function planCopies(
-  homes: readonly string[],
-  self: string,
+  {
+    homes,
+    self,
+    copies,
+    refusals,
+  }: { readonly homes: readonly string[]; readonly self: string; readonly copies: number; readonly refusals: Refusals },
   nodes: readonly Node[],
-  copies: number,
   nowMs: number,
 ): CopyPlan {
   const byName = new Map(nodes.map((node) => [node.metadata.name ?? '', node]));
   const others = homes.filter((home) => home !== self && byName.has(home));
   const living = others.filter((home) => isReady(byName.get(home)));
-  const waited = others.filter((home) => !living.includes(home) && awayMs(byName.get(home), nowMs) < REPLACE_MS);
-  const lost = others.filter((home) => !living.includes(home) && !waited.includes(home));
-  const missing = copies - living.length - waited.length;
+  const givenUp = others.filter(
+    (home) => refusals.lasting.includes(home) || isAway(byName.get(home), REPLACE_MS, nowMs),
+  );
+  const kept = others.filter((home) => !givenUp.includes(home));
   const free = nodes
     .filter((node) => isReady(node) && !node.spec?.unschedulable)
     .map(({ metadata: { name = '' } }) => name)
     .filter((name) => name !== self && !homes.includes(name))
-    .sort();
-  const fresh = missing > 0 ? free.slice(0, missing) : [];
-  // What is lost may come back, and is better than nothing until there is another.
-  return { targets: [...living, ...fresh], kept: [...waited, ...lost.slice(0, Math.max(0, missing - fresh.length))] };
+    .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || (a < b ? -1 : 1));
+  return { targets: [...living, ...free.slice(0, Math.max(0, copies - kept.length))], kept, givenUp, copies };
+}
+
+/** Who has a copy afterwards. One that was given up is better than nothing until another has arrived. */
+export function copiesAfter({ kept, givenUp, copies }: CopyPlan, reached: Iterable<string>): string[] {
+  const holders = new Set([...kept, ...reached]);
+  for (const home of givenUp) if (holders.size < copies) holders.add(home);
+  return [...holders];
 }
 
 /** Whether a machine has not been ready for so long, in milliseconds. */

@@ -24,6 +24,8 @@ export const TAKE_MS = 12_000;
 /** Who had the volume when it was given back, and the snapshot that has all of it. */
 export const LAST_HOLDER = 'volumes.skein.dev/last-holder';
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
+/** While it is held: the oldest snapshot from which another machine may go on. Whatever is newer than that goes when one does. */
+export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
 
 export { writeLeaseName as leaseNameOf } from '../../../api/storage/claims.js';
 export const volumeOfLease = (name: string): string | undefined =>
@@ -33,6 +35,10 @@ export const volumeOfLease = (name: string): string | undefined =>
 export const finalSnapshotOf = ({ metadata }: Lease): SnapshotNumber | undefined =>
   parseNumber(metadata.annotations?.[FINAL_SNAPSHOT]);
 
+/** The node that has the newest data. */
+export const lastHolderOf = (lease: Lease | undefined): string | undefined =>
+  lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER];
+
 export interface Local {
   readonly node: string;
   /** Whether there is a volume that was written to here, once. */
@@ -40,7 +46,7 @@ export interface Local {
   readonly snapshots: readonly SnapshotNumber[];
   /** The data is not on any machine, but where all reach it: a CSI driver's. */
   readonly isShared?: boolean;
-  /** Whoever gave it back last is no node of this cluster any more: what only it had is given up. */
+  /** Whoever holds it, or gave it back last, is no node of this cluster any more: what only it had is given up. */
   readonly isLastGone?: boolean;
   /** Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is never taken from a machine. */
   readonly isDevice?: boolean;
@@ -69,7 +75,8 @@ export function planTaking(lease: Lease | undefined, local: Local, idleMs: numbe
   if (holder !== '') {
     const why = `Volume is already exclusively attached to one node and can't be attached to another: node ${holder} holds it`;
     if (local.isDevice) return wait(why);
-    return idleMs < TAKE_MS ? wait(why, TAKE_MS - idleMs) : take(undefined, holder);
+    if (idleMs < TAKE_MS) return wait(why, TAKE_MS - idleMs);
+    return take(local.isLastGone ? undefined : parseNumber(lease.metadata.annotations?.[LEAST_SNAPSHOT]), holder);
   }
   const last = lease.metadata.annotations?.[LAST_HOLDER] ?? '';
   if (last === local.node && local.hasVolume) return { type: 'take', from: undefined };

@@ -16,7 +16,7 @@ import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import { Guard } from './guard.js';
 import { durationText, shownSeconds } from './lag.js';
-import { LAST_HOLDER, LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
+import { LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
 import { Replicator, settingsOf } from './replicator.js';
 import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
@@ -139,8 +139,7 @@ export class ReplicatedVolumes implements Receiver {
 
   async receive(...[volume, number, content]: Parameters<Receiver['receive']>): Promise<void> {
     const lease = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    const holder = lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER];
-    if (holder === this.node) throw new Refused(`node ${this.node} has the volume itself`);
+    if (this.leases.isMine(volume)) throw new Refused(`node ${this.node} has the volume itself`);
     const newest = newestOf(await this.list(volume));
     const before = newest && newest.term > number.term;
     // What was made here under a later holder would be overwritten by an earlier one.
@@ -149,12 +148,14 @@ export class ReplicatedVolumes implements Receiver {
     // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
     const isVolume = lease !== undefined;
     const isWanted = () => {
+      // The sender may have stood still in the middle, for so long that this node took over.
+      if (this.leases.isMine(volume)) return false;
       const present = this.deps.volumes.get('', volume);
       return present ? present.metadata.deletionTimestamp === undefined : !isVolume;
     };
     await snapshots.receive(volume, number, content, isWanted);
     // It was this machine's once, and others have written since.
-    await this.deps.pool.remove(volume);
+    await this.leases.unlessMine(volume, () => this.deps.pool.remove(volume));
     await snapshots.prune(volume);
   }
 

@@ -12,9 +12,10 @@ import { COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
-import { isAway, planCopies } from './copy-plan.js';
+import { CopyBook } from './copy-book.js';
+import { copiesAfter, isAway, planCopies, type CopyPlan } from './copy-plan.js';
 import { mostBehindMs, type LastCopy } from './lag.js';
-import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
+import { commonNumber, compareNumbers, newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { Snapshots } from './snapshots.js';
 import { listAt, sendTo, type NodeRequest } from './transfer.js';
 import type { WriteLeases } from './write-leases.js';
@@ -26,7 +27,7 @@ export interface ReplicatorDeps {
   readonly metrics: Metrics;
   readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release'>;
+  readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release' | 'grants' | 'demand'>;
   readonly snapshots: () => Promise<Snapshots>;
   readonly request: NodeRequest;
   /** Volumes that pods on this machine use. */
@@ -36,6 +37,7 @@ export interface ReplicatorDeps {
 }
 
 interface Progress {
+  readonly book: CopyBook;
   busy: boolean;
   telling: boolean;
   /** Labels of its lag among the metrics. */
@@ -51,7 +53,7 @@ interface Progress {
 /** Where the last snapshot of a volume is that was given back. */
 interface Delivery {
   readonly number: SnapshotNumber;
-  readonly reached: Set<string>;
+  readonly book: CopyBook;
   busy: boolean;
   nextMs: number;
 }
@@ -121,6 +123,7 @@ export class Replicator implements Service {
         if (shownAs) this.lag.remove(shownAs);
       }
       if (holding.size === 0) return;
+      const { grants } = this.deps.leases;
       const used = await this.deps.used();
       const now = clock.monotonicMs();
       for (const [name, term] of holding) {
@@ -130,7 +133,9 @@ export class Replicator implements Service {
         const state = this.stateOf(name, now);
         this.show(volume, state, now);
         void this.tell(volume, state, now);
-        const leaving = !used.has(name);
+        const least = state.book.least(term, settingsOf(volume).syncMs, now);
+        if (least) this.deps.leases.demand(name, least);
+        const leaving = used.has(name) ? undefined : { grants };
         if (state.busy || (!leaving && now < state.nextMs)) continue;
         state.busy = true;
         void this.sync(volume, term, state, leaving).finally(() => (state.busy = false));
@@ -151,7 +156,7 @@ export class Replicator implements Service {
       if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) continue;
       let delivery = this.deliveries.get(name);
       if (!delivery || compareNumbers(delivery.number, number) !== 0) {
-        delivery = { number, reached: new Set(), busy: false, nextMs: now };
+        delivery = { number, book: new CopyBook(now), busy: false, nextMs: now };
         this.deliveries.set(name, delivery);
       }
       if (delivery.busy || now < delivery.nextMs) continue;
@@ -163,20 +168,17 @@ export class Replicator implements Service {
 
   /** The pod may be placed wherever a copy is, also where nobody was when the volume was given back. */
   private async deliver(volume: PersistentVolume, delivery: Delivery): Promise<void> {
-    const { clock, log, nodes } = this.deps;
+    const { clock, log } = this.deps;
     const { name = '' } = volume.metadata;
-    const { number, reached } = delivery;
+    const { number, book } = delivery;
     try {
-      const plan = planCopies(homesOf(volume), this.node, nodes.list(), settingsOf(volume).copies, clock.nowMs());
-      const missing = plan.targets.filter((target) => !reached.has(target));
+      const plan = this.plan(volume, book);
+      const missing = plan.targets.filter((target) => !book.newestAt(target) || !plan.kept.includes(target));
       if (missing.length === 0) return;
-      delivery.nextMs = clock.monotonicMs() + RETRY_MS;
-      const snapshots = await this.deps.snapshots();
-      for (const target of missing) {
-        await this.sendOne(snapshots, name, number, target);
-        reached.add(target);
-      }
-      await this.noteHomes(volume, [this.node, ...plan.kept, ...reached]);
+      const { reached } = await this.sendAll(name, number, missing, book);
+      delivery.nextMs =
+        clock.monotonicMs() + (reached.length === missing.length ? RETRY_MS : settingsOf(volume).syncMs);
+      await this.noteHomes(volume, copiesAfter(plan, reached));
     } catch (error) {
       delivery.nextMs = clock.monotonicMs() + settingsOf(volume).syncMs;
       log.warn('the last copy of a volume was not sent', { volume: name, error: errorText(error) });
@@ -186,7 +188,15 @@ export class Replicator implements Service {
   private stateOf(name: string, now: number): Progress {
     let state = this.progress.get(name);
     if (!state) {
-      state = { busy: false, telling: false, sinceMs: now, nextMs: now, copied: undefined, quiet: undefined };
+      state = {
+        book: new CopyBook(now),
+        busy: false,
+        telling: false,
+        sinceMs: now,
+        nextMs: now,
+        copied: undefined,
+        quiet: undefined,
+      };
       this.progress.set(name, state);
     }
     return state;
@@ -212,22 +222,30 @@ export class Replicator implements Service {
     }
   }
 
-  private async sync(volume: PersistentVolume, term: number, state: Progress, leaving: boolean): Promise<void> {
+  private async sync(
+    volume: PersistentVolume,
+    term: number,
+    state: Progress,
+    leaving: { readonly grants: number } | undefined,
+  ): Promise<void> {
     const { clock, log } = this.deps;
     const { name = '', deletionTimestamp } = volume.metadata;
     const { copies, syncMs } = settingsOf(volume);
+    const { book } = state;
     const began = clock.monotonicMs();
     state.nextMs = began + syncMs;
     try {
-      if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined);
-      const plan = planCopies(homesOf(volume), this.node, this.deps.nodes.list(), copies, clock.nowMs());
+      if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
+      const plan = this.plan(volume, book);
       if (plan.targets.length === 0 && !leaving) {
         // The first machine that is back gets its copy at once.
         if (copies > 0) state.nextMs = began;
         return;
       }
       const snapshots = await this.deps.snapshots();
-      if (!leaving && (await this.isUpToDate(snapshots, name, plan.targets, state, began))) {
+      const { quiet } = state;
+      if (!leaving && quiet && (await this.isUpToDate(snapshots, name, plan.targets, quiet, began))) {
+        for (const target of quiet.targets) book.arrived(target, quiet.number, began);
         state.copied = { takenMs: began, tookMs: clock.monotonicMs() - began };
         return;
       }
@@ -235,31 +253,21 @@ export class Replicator implements Service {
       const newest = newestOf(present);
       const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
       await snapshots.take(name, number);
-      const reached: string[] = [];
-      const kept: SnapshotNumber[] = [];
-      let bytes = 0;
-      await Promise.all(
-        plan.targets.map(async (target) => {
-          try {
-            const { base, sent } = await this.sendOne(snapshots, name, number, target);
-            bytes = Math.max(bytes, sent);
-            reached.push(target);
-            if (base) kept.push(base);
-          } catch (error) {
-            log.warn('a volume was not copied', { volume: name, to: target, error: errorText(error) });
-          }
-        }),
+      const { reached, bytes } = await this.sendAll(name, number, plan.targets, book);
+      const others = copiesAfter(plan, reached);
+      // Without what a machine has, it would need all of the volume again.
+      await snapshots.prune(
+        name,
+        others.flatMap((other) => book.newestAt(other) ?? oldestOf(present) ?? []),
       );
-      await snapshots.prune(name, kept);
       const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
       state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
       if (reached.length > 0) state.copied = { takenMs: began, tookMs: clock.monotonicMs() - began };
       else state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
-      await this.noteHomes(volume, [this.node, ...plan.kept, ...reached]);
-      // Without another living machine the data is here alone, and the volume stays here.
-      if (leaving && reached.length === plan.targets.length && !(await this.deps.used()).has(name)) {
-        await this.deps.leases.release(name, number);
-      }
+      await this.noteHomes(volume, others);
+      // Who is away, or has no copy yet, gets the last one later.
+      const isAwaited = plan.targets.some((target) => plan.kept.includes(target) && !reached.includes(target));
+      if (leaving && !isAwaited) await this.deps.leases.release(name, number, leaving.grants);
     } catch (error) {
       log.warn('a volume was not copied', { volume: name, error: errorText(error) });
     }
@@ -269,31 +277,55 @@ export class Replicator implements Service {
     snapshots: Snapshots,
     name: string,
     targets: readonly string[],
-    { quiet }: Progress,
+    quiet: NonNullable<Progress['quiet']>,
     now: number,
   ): Promise<boolean> {
-    if (!quiet || now - quiet.sinceMs >= QUIET_MS || !targets.every((one) => quiet.targets.includes(one))) return false;
+    if (now - quiet.sinceMs >= QUIET_MS || !targets.every((one) => quiet.targets.includes(one))) return false;
     return !(await snapshots.hasChanged(name, quiet.number));
   }
 
-  private async sendOne(
-    snapshots: Snapshots,
-    name: string,
-    number: SnapshotNumber,
-    target: string,
-  ): Promise<{ readonly base: SnapshotNumber | undefined; readonly sent: number }> {
+  private plan(volume: PersistentVolume, book: CopyBook): CopyPlan {
+    const { clock, nodes } = this.deps;
+    const { copies } = settingsOf(volume);
+    const refusals = book.refusals(clock.monotonicMs());
+    return planCopies({ homes: homesOf(volume), self: this.node, copies, refusals }, nodes.list(), clock.nowMs());
+  }
+
+  /** Resolves with who has it now, and the most bytes that one of them needed. */
+  private async sendAll(name: string, number: SnapshotNumber, targets: readonly string[], book: CopyBook) {
+    const { clock, log } = this.deps;
+    const snapshots = await this.deps.snapshots();
+    const reached: string[] = [];
+    let bytes = 0;
+    await Promise.all(
+      targets.map(async (target) => {
+        try {
+          const sent = await this.sendOne(snapshots, name, number, target);
+          bytes = Math.max(bytes, sent);
+          reached.push(target);
+          book.arrived(target, number, clock.monotonicMs());
+        } catch (error) {
+          book.failed(target, clock.monotonicMs());
+          log.warn('a volume was not copied', { volume: name, to: target, error: errorText(error) });
+        }
+      }),
+    );
+    return { reached, bytes };
+  }
+
+  private async sendOne(snapshots: Snapshots, name: string, number: SnapshotNumber, target: string): Promise<number> {
     const { request, log } = this.deps;
     const entry = { target, abort: new AbortController() };
     const signal = AbortSignal.any([this.abort.signal, entry.abort.signal, AbortSignal.timeout(SEND_TIMEOUT_MS)]);
     this.sending.add(entry);
     try {
       const there = await listAt(request, target, name, signal);
-      if (there.some((one) => compareNumbers(one, number) === 0)) return { base: number, sent: 0 };
+      if (there.some((one) => compareNumbers(one, number) === 0)) return 0;
       const base = commonNumber(await snapshots.list(name), there);
       const send = async (from: SnapshotNumber | undefined) =>
         sendTo(request, target, name, number, await snapshots.send(name, number, from, signal), signal);
       try {
-        return { base, sent: await send(base) };
+        return await send(base);
       } catch (error) {
         if (!base || signal.aborted) throw error;
         log.info('sending all of a volume, a difference did not do', {
@@ -301,15 +333,15 @@ export class Replicator implements Service {
           to: target,
           error: errorText(error),
         });
-        return { base, sent: await send(undefined) };
+        return await send(undefined);
       }
     } finally {
       this.sending.delete(entry);
     }
   }
 
-  private async noteHomes(volume: PersistentVolume, homes: readonly string[]): Promise<void> {
-    const wanted = [...new Set(homes)].sort();
+  private async noteHomes(volume: PersistentVolume, others: readonly string[]): Promise<void> {
+    const wanted = [this.node, ...others].sort();
     const before = homesOf(volume).sort();
     if (wanted.join(',') === before.join(',')) return;
     const metadata = { annotations: { [COPIES]: wanted.join(',') } };

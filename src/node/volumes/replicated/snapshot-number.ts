@@ -23,6 +23,9 @@ export const newestOf = (numbers: readonly SnapshotNumber[]): SnapshotNumber | u
     undefined,
   );
 
+export const oldestOf = (numbers: readonly SnapshotNumber[]): SnapshotNumber | undefined =>
+  numbers.toSorted(compareNumbers)[0];
+
 /** The newest that both have: what the next increment is made from. */
 export function commonNumber(
   mine: readonly SnapshotNumber[],

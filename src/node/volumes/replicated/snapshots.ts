@@ -5,13 +5,13 @@
  * `btrfs send` and `receive` stream; all else goes through the launcher.
  */
 import { spawn } from 'node:child_process';
-import { mkdir, readdir, stat } from 'node:fs/promises';
+import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import type { Readable } from 'node:stream';
+import { Transform, type Readable } from 'node:stream';
 import { runOrThrow, type Command } from '../../../base/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { feed } from '../feed.js';
-import { checkVolumeName } from '../pool/volume-pool.js';
+import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
@@ -20,6 +20,10 @@ const DONE = '.done';
 /** Snapshots of a volume that stay: the last one sent, and the one before in case that did not arrive. */
 const KEPT = 2;
 const SWEEP_EVERY = 100;
+/** Copies leave so much of the pool free, or so many bytes if that is less; small ones are always tried. */
+const SPARED_SHARE = 0.1;
+const SPARED_BYTES = 2 ** 30;
+const SMALL_BYTES = 4 * 2 ** 20;
 
 interface Found {
   readonly number: SnapshotNumber;
@@ -98,8 +102,11 @@ export class Snapshots {
   ): Promise<Readable> {
     const found = await this.find(volume);
     const pathOf = (wanted: SnapshotNumber) => found.find((one) => compareNumbers(one.number, wanted) === 0)?.path;
-    const path = pathOf(number);
-    if (!path) throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
+    const kept = pathOf(number);
+    if (!kept) throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
+    // Its name goes along: with the ending of a copy it would count as complete there from the first byte on.
+    const path = join(this.own, basename(kept, DONE));
+    if (path !== kept) await this.btrfs('subvolume', 'snapshot', '-r', kept, path);
     const parent = base && pathOf(base);
     const child = spawn('btrfs', ['send', '-q', ...(parent ? ['-p', parent] : []), path], {
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -136,23 +143,24 @@ export class Snapshots {
       await this.receiveInto(content);
       // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
       await writeBack(this.command, path);
-      if (!isWanted()) {
-        await this.delete(path);
-        throw new Error(`nobody wants ${name} any more`);
-      }
+      if (!isWanted()) throw new Error(`nobody wants ${name} any more`);
       await renameForGood(path, `${path}${DONE}`);
+    } catch (error) {
+      if (await exists(path)) await this.delete(path);
+      throw error;
     } finally {
       this.receiving.delete(name);
     }
   }
 
   private async receiveInto(content: Readable): Promise<void> {
+    const checked = await this.whileThereIsRoom();
     const child = spawn('btrfs', ['receive', '-q', '-e', this.received], { stdio: ['pipe', 'ignore', 'pipe'] });
     let said = '';
     child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
     const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
     try {
-      await feed(content, child.stdin, ended);
+      await Promise.all([feed(content, checked, ended), feed(checked, child.stdin, ended)]);
     } catch (error) {
       child.kill('SIGKILL');
       await ended.catch(() => undefined);
@@ -160,6 +168,19 @@ export class Snapshots {
     }
     const code = await ended;
     if (code !== 0) throw new Error(`btrfs receive ended with ${code}: ${said.trim()}`);
+  }
+
+  /** Passes bytes on, and fails before they take the last room from the volumes of this machine. */
+  private async whileThereIsRoom(): Promise<Transform> {
+    // Counted here: btrfs does not tell of what it has not written yet.
+    const { bavail, blocks, bsize } = await statfs(this.root);
+    let left = Math.max(bavail * bsize - Math.min(blocks * bsize * SPARED_SHARE, SPARED_BYTES), SMALL_BYTES);
+    return new Transform({
+      transform(chunk: Buffer, _encoding, done) {
+        left -= chunk.length;
+        done(left < 0 ? new PoolError('ERR_POOL_FULL', 'there is no room for a copy on this machine') : null, chunk);
+      },
+    });
   }
 
   /** Removes all but the newest of a volume, and remains of transfers. `keep`: also those that others still need. */

@@ -3,6 +3,7 @@ import { rfc3339Micro, type Cancel, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { Turns } from '../../../base/turns.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';
@@ -14,13 +15,16 @@ import {
   FINAL_SNAPSHOT,
   finalSnapshotOf,
   LAST_HOLDER,
+  lastHolderOf,
   LEASE_NAMESPACE,
+  LEAST_SNAPSHOT,
   leaseNameOf,
   planTaking,
   RENEW_MS,
   STOP_MS,
   TAKE_MS,
   volumeOfLease,
+  type Claimed,
   type Local,
 } from './lease-plan.js';
 import { numberText, type SnapshotNumber } from './snapshot-number.js';
@@ -54,6 +58,12 @@ interface Held {
   renewedMs: number | undefined;
   renewing: boolean;
   stopping: boolean;
+  /** It may have been given back: nobody knows before the next renewal. */
+  releasing?: boolean;
+  /** What {@link WriteLeases.grants} was when a pod last got it. */
+  grant?: number;
+  /** For the next renewal to say. */
+  least?: SnapshotNumber | undefined;
 }
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
@@ -67,6 +77,8 @@ export class WriteLeases implements Service {
   private readonly held = new Map<string, Held>();
   private readonly seen = new Map<string, { readonly revision: string; readonly atMs: number }>();
   private readonly cancels: Cancel[] = [];
+  private readonly turns = new Turns();
+  private granted = 0;
   private changed = deferred();
 
   constructor(
@@ -132,24 +144,60 @@ export class WriteLeases implements Service {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + WAIT_MS;
     for (;;) {
-      const held = this.held.get(volume);
-      if (held && this.isValid(held) && (await this.deps.local(volume)).hasVolume) return;
-      const lease = await this.read(volume);
-      const now = clock.monotonicMs();
-      const idleMs = lease ? now - this.see(volume, lease) : 0;
-      const isLastGone = this.deps.isGone(lease?.metadata.annotations?.[LAST_HOLDER] ?? this.node);
-      const step = planTaking(lease, { node: this.node, isLastGone, ...(await this.deps.local(volume)) }, idleMs);
-      if (step.type === 'wait') {
-        const left = untilMs - clock.monotonicMs();
-        if (left <= 0) throw new VolumeAwaited(`Multi-Attach error for volume "${volume}" ${step.why}`);
-        await this.event(Math.min(left, (step.forMs ?? LOOK_MS) + 10));
-      } else {
-        const from = step.type === 'take' ? step.from : undefined;
-        // What was written here before others had the volume must be gone first: an agent that is killed between the two would go on with it.
-        if (from) await this.deps.discard(volume);
-        if ((await this.write(volume, lease)) && from) await this.deps.restore(volume, from);
-      }
+      const step = await this.turns.take(volume, () => this.approach(volume));
+      if (!step) return;
+      if (step.type !== 'wait') continue;
+      const left = untilMs - clock.monotonicMs();
+      if (left <= 0) throw new VolumeAwaited(`Multi-Attach error for volume "${volume}" ${step.why}`);
+      await this.event(Math.min(left, (step.forMs ?? LOOK_MS) + 10));
     }
+  }
+
+  /** Takes one step towards the right to write, and says which; none is needed when this node has it. */
+  private async approach(volume: string): Promise<Claimed | undefined> {
+    const held = this.held.get(volume);
+    if (held && !held.releasing && this.isValid(held) && (await this.deps.local(volume)).hasVolume) {
+      held.grant = ++this.granted;
+      return undefined;
+    }
+    const lease = await this.read(volume);
+    const now = this.deps.clock.monotonicMs();
+    const idleMs = lease ? now - this.see(volume, lease) : 0;
+    const isLastGone = this.deps.isGone(lastHolderOf(lease) ?? this.node);
+    const step = planTaking(lease, { node: this.node, isLastGone, ...(await this.deps.local(volume)) }, idleMs);
+    if (step.type === 'held') await this.write(volume, lease, undefined);
+    if (step.type !== 'take') return step;
+    const { from } = step;
+    // What was written here before others had the volume must be gone first: an agent that is killed between the two would go on with it.
+    if (from) await this.deps.discard(volume);
+    const isTaken = await this.write(volume, lease, from ?? (lease && finalSnapshotOf(lease)));
+    if (isTaken && from) await this.deps.restore(volume, from);
+    return step;
+  }
+
+  /** Rises whenever a pod gets a volume. */
+  get grants(): number {
+    return this.granted;
+  }
+
+  /** From the next renewal on, no machine with an older copy takes the volume unasked. */
+  demand(volume: string, least: SnapshotNumber): void {
+    const held = this.held.get(volume);
+    if (held) held.least = least;
+  }
+
+  /** Whether this node has the newest data of the volume. */
+  isMine(volume: string): boolean {
+    const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    const held = this.held.get(volume);
+    return lastHolderOf(lease) === this.node || (held !== undefined && this.isValid(held));
+  }
+
+  /** Does something that would harm the volume unless {@link isMine}, which does not become so meanwhile. */
+  async unlessMine(volume: string, work: () => Promise<void>): Promise<void> {
+    await this.turns.take(volume, async () => {
+      if (!this.isMine(volume)) await work();
+    });
   }
 
   /** For a volume whose writers can be told only since a driver brought it here. Throws {@link VolumeError} when the right to write was lost. */
@@ -159,10 +207,19 @@ export class WriteLeases implements Service {
     await this.deps.onRenewed(volume, STOP_MS - (this.deps.clock.monotonicMs() - (held.renewedMs ?? 0)));
   }
 
-  /** Nobody writes any more, and the snapshot with all data is where the copies are. */
-  async release(volume: string, final: SnapshotNumber | undefined): Promise<void> {
-    const held = this.held.get(volume);
-    if (!held) return;
+  /**
+   * Nobody writes any more, and the snapshot with all data is where the copies are.
+   * @param grants as they were before that was found: a volume that a pod has got since is kept.
+   */
+  release(volume: string, final: SnapshotNumber | undefined, grants = this.granted): Promise<void> {
+    return this.turns.take(volume, async () => {
+      const held = this.held.get(volume);
+      if (held && (held.grant ?? 0) <= grants) await this.giveBack(volume, held, final);
+    });
+  }
+
+  private async giveBack(volume: string, held: Held, final: SnapshotNumber | undefined): Promise<void> {
+    held.releasing = true;
     const { lease } = held;
     const annotations = { [LAST_HOLDER]: this.node, ...(final ? { [FINAL_SNAPSHOT]: numberText(final) } : {}) };
     await this.deps.client.update<Lease>(LEASES, {
@@ -197,7 +254,7 @@ export class WriteLeases implements Service {
   }
 
   /** Takes or renews. False when somebody was faster. */
-  private async write(volume: string, lease: Lease | undefined): Promise<boolean> {
+  private async write(volume: string, lease: Lease | undefined, least: SnapshotNumber | undefined): Promise<boolean> {
     const { client, clock } = this.deps;
     const askedMs = clock.monotonicMs();
     const mine = lease?.spec?.holderIdentity === this.node;
@@ -211,10 +268,11 @@ export class WriteLeases implements Service {
     };
     const owner = this.deps.ownerOf(volume);
     const owned = owner ? { ownerReferences: [owner] } : {};
+    const told = least ? { annotations: { ...lease?.metadata.annotations, [LEAST_SNAPSHOT]: numberText(least) } } : {};
     let written: Lease;
     try {
       written = lease
-        ? await client.update<Lease>(LEASES, { ...lease, metadata: { ...lease.metadata, ...owned }, spec })
+        ? await client.update<Lease>(LEASES, { ...lease, metadata: { ...lease.metadata, ...owned, ...told }, spec })
         : await client.create<Lease>(LEASES, {
             metadata: { namespace: LEASE_NAMESPACE, name: leaseNameOf(volume), ...owned },
             spec,
@@ -227,7 +285,8 @@ export class WriteLeases implements Service {
     // Told first: whoever writes from now on is known to be stopped.
     if (leftMs > 0) await this.deps.onRenewed(volume, leftMs);
     const held = this.held.get(volume);
-    if (held) Object.assign(held, { lease: written, renewedMs: askedMs });
+    if (held)
+      Object.assign(held, { lease: written, renewedMs: askedMs, releasing: false }, mine ? {} : { least: undefined });
     else this.held.set(volume, { lease: written, renewedMs: askedMs, renewing: false, stopping: false });
     return true;
   }
@@ -244,7 +303,7 @@ export class WriteLeases implements Service {
   private async renew(volume: string, held: Held): Promise<void> {
     held.renewing = true;
     try {
-      if (await this.write(volume, held.lease)) return;
+      if (await this.write(volume, held.lease, held.least)) return;
       const lease = await this.read(volume);
       if (lease?.spec?.holderIdentity === this.node) held.lease = lease;
       else if (this.held.get(volume) === held) {

@@ -101,6 +101,27 @@ describe('volumes of a machine', () => {
     assert.deepEqual((await read('data')).status?.capacity, { storage: '3Gi' });
   });
 
+  it('go also from a machine whose copy was replaced, but only when their data is to be deleted', async () => {
+    for (const [name, persistentVolumeReclaimPolicy] of [
+      ['deleted', 'Delete'],
+      ['retained', 'Retain'],
+    ] as const) {
+      pool.volumes.set(name, GIB);
+      h.client.seed<PersistentVolume>(PERSISTENTVOLUMES, {
+        metadata: { name, annotations: { 'volumes.skein.dev/copies': 'h2' } },
+        spec: {
+          persistentVolumeReclaimPolicy,
+          csi: { driver: 'volumes.skein.dev', volumeHandle: name },
+          claimRef: { namespace: 'ns', name, uid: name },
+        },
+        status: { phase: 'Released' },
+      });
+      await h.client.delete(PERSISTENTVOLUMES, '', name);
+    }
+    await h.clock.advance(1_000);
+    assert.deepEqual([...pool.volumes.keys()], ['retained']);
+  });
+
   it('go with the claim, data first, and stay when the policy says so', async () => {
     await make('data', '1Gi');
     const kept = await make('kept', '1Gi');

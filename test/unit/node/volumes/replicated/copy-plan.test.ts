@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import type { Node } from '../../../../../src/api/types/core-v1.js';
-import { planCopies, REPLACE_MS } from '../../../../../src/node/volumes/replicated/copy-plan.js';
+import {
+  copiesAfter,
+  planCopies,
+  REPLACE_MS,
+  type Refusals,
+} from '../../../../../src/node/volumes/replicated/copy-plan.js';
 
 const NOW = Date.parse('2026-01-01T01:00:00Z');
 const node = (name: string, ready = true, forMs = 0): Node => ({
@@ -11,29 +16,42 @@ const node = (name: string, ready = true, forMs = 0): Node => ({
     ],
   },
 });
-const plan = (homes: string[], nodes: Node[], copies = 1) => planCopies(homes, 'a', nodes, copies, NOW);
+const plan = (homes: string[], nodes: Node[], refusals: Refusals = { all: [], lasting: [] }) =>
+  planCopies({ homes, self: 'a', copies: 1, refusals }, nodes, NOW);
+const THREE = [node('c'), node('b'), node('a')];
 
 describe('where copies of a volume go', () => {
   it('is another machine, always the same', () => {
-    const nodes = [node('c'), node('b'), node('a')];
-    assert.deepEqual(plan(['a'], nodes), { targets: ['b'], kept: [] });
-    assert.deepEqual(plan(['a', 'c'], nodes), { targets: ['c'], kept: [] });
-    assert.deepEqual(plan(['a'], [node('a')]), { targets: [], kept: [] });
+    assert.deepEqual(plan(['a'], THREE).targets, ['b']);
+    assert.deepEqual(plan(['a', 'c'], THREE).targets, ['c']);
+    assert.deepEqual(plan(['a'], [node('a')]).targets, []);
   });
 
   it('is not elsewhere at once when a machine with a copy is away, but after a while', () => {
-    const away = (forMs: number) => [node('a'), node('b', false, forMs), node('c')];
-    assert.deepEqual(plan(['a', 'b'], away(1_000)), { targets: [], kept: ['b'] });
-    assert.deepEqual(plan(['a', 'b'], away(REPLACE_MS)), { targets: ['c'], kept: [] });
+    const away = (forMs: number) => plan(['a', 'b'], [node('a'), node('b', false, forMs), node('c')]);
+    assert.deepEqual([away(1_000).targets, copiesAfter(away(1_000), [])], [[], ['b']]);
+    assert.deepEqual([away(REPLACE_MS).targets, copiesAfter(away(REPLACE_MS), ['c'])], [['c'], ['c']]);
   });
 
-  it('keeps a lost copy in mind while there is no machine for another, and forgets one taken out of the cluster', () => {
-    assert.deepEqual(plan(['a', 'b'], [node('a'), node('b', false, REPLACE_MS)]), { targets: [], kept: ['b'] });
-    assert.deepEqual(plan(['a', 'b'], [node('a'), node('c')]), { targets: ['c'], kept: [] });
+  it('keeps a lost copy in mind until another has arrived, and forgets one taken out of the cluster', () => {
+    assert.deepEqual(copiesAfter(plan(['a', 'b'], [node('a'), node('b', false, REPLACE_MS), node('c')]), []), ['b']);
+    assert.deepEqual(copiesAfter(plan(['a', 'b'], [node('a'), node('c')]), []), []);
+  });
+
+  it('stays a machine at which one did not arrive, and is another when that lasts', () => {
+    const once = plan(['a', 'b'], THREE, { all: ['b'], lasting: [] });
+    assert.deepEqual([once.targets, copiesAfter(once, [])], [['b'], ['b']]);
+    const lasting = plan(['a', 'b'], THREE, { all: ['b'], lasting: ['b'] });
+    assert.deepEqual([lasting.targets, copiesAfter(lasting, ['c'])], [['b', 'c'], ['c']]);
+  });
+
+  it('is each machine in turn while none takes the first', () => {
+    assert.deepEqual(plan(['a'], THREE, { all: ['b'], lasting: [] }).targets, ['c']);
+    assert.deepEqual(plan(['a'], THREE, { all: ['b', 'c'], lasting: [] }).targets, ['b']);
   });
 
   it('spares machines that take no pods', () => {
     const cordoned = { ...node('b'), spec: { unschedulable: true } };
-    assert.deepEqual(plan(['a'], [node('a'), cordoned, node('c')]), { targets: ['c'], kept: [] });
+    assert.deepEqual(plan(['a'], [node('a'), cordoned, node('c')]).targets, ['c']);
   });
 });

@@ -8,7 +8,7 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { noMetrics } from '../../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { PERSISTENTVOLUMES } from '../../../../../src/api/resource.js';
-import { SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import { homesOf, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../../../src/api/types/core-v1.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
 import type { SnapshotNumber } from '../../../../../src/node/volumes/replicated/snapshot-number.js';
@@ -29,6 +29,9 @@ describe('copies of volumes', () => {
   let asked: number;
   let isUsed: boolean;
   let isWritten: boolean;
+  let client: MemoryClient;
+  let least: SnapshotNumber | undefined;
+  let spared: readonly SnapshotNumber[] | undefined;
   /** Whether a pod here has the volume; otherwise it was given back with this snapshot. */
   let returned: SnapshotNumber | undefined;
 
@@ -63,8 +66,9 @@ describe('copies of volumes', () => {
     server = createServer(transfers).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
-    const client = new MemoryClient({ clock, random: seededRandom(1) });
-    const volume = await client.create<PersistentVolume>(PERSISTENTVOLUMES, {
+    least = undefined;
+    client = new MemoryClient({ clock, random: seededRandom(1) });
+    await client.create<PersistentVolume>(PERSISTENTVOLUMES, {
       metadata: { name: 'v' },
       spec: { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v', volumeAttributes: { copies: '1', syncSeconds: '5' } } },
     });
@@ -74,7 +78,7 @@ describe('copies of volumes', () => {
       take: (_, number) => Promise.resolve(void taken.push(number)),
       send: () => Promise.resolve(Readable.from(isWritten ? ['what was written'.repeat(20)] : ['nothing'])),
       hasChanged: () => Promise.resolve(isWritten),
-      prune: () => Promise.resolve(),
+      prune: (_, keep) => Promise.resolve(void (spared = keep)),
     };
     const lister = <T>(all: () => T[]) => ({ get: () => all()[0], list: all, byIndex: () => [] });
     replicator = new Replicator(
@@ -84,8 +88,10 @@ describe('copies of volumes', () => {
         log: silentLogger,
         metrics: noMetrics,
         nodes: lister(() => [other]),
-        volumes: lister(() => [volume]),
+        volumes: lister(() => client.all<PersistentVolume>(PERSISTENTVOLUMES)),
         leases: {
+          grants: 0,
+          demand: (_, number) => (least = number),
           holding: () => new Map(returned ? [] : [['v', 1]]),
           returned: () => new Map(returned ? [['v', returned]] : []),
           release: (_, final) => Promise.resolve(void (returned = final)),
@@ -153,6 +159,28 @@ describe('copies of volumes', () => {
     receive = () => Promise.resolve();
     await pass(1_500);
     assert.deepEqual(arrived, [2]);
+  });
+
+  it('count on, and go on by differences, after some did not arrive', async () => {
+    other = node('True');
+    await pass(1_000);
+    receive = () => Promise.reject(new Error('the agent starts again'));
+    await pass(15_000);
+    assert.deepEqual(client.all<PersistentVolume>(PERSISTENTVOLUMES).map(homesOf), [['a', 'b']]);
+    assert.deepEqual(spared, [{ term: 1, count: 1 }]);
+  });
+
+  it('are no good for going on elsewhere when they are a minute overdue, until the next arrives', async () => {
+    other = node('True');
+    await pass(1_000);
+    other = node('Unknown');
+    await pass(60_000);
+    assert.deepEqual(least, { term: 1, count: 1 });
+    await pass(6_000);
+    assert.deepEqual(least, { term: 2, count: 0 });
+    other = node('True');
+    await pass(1_500);
+    assert.deepEqual(least, { term: 1, count: 2 });
   });
 
   it('have everything of a volume that was given back, also where nobody was then', async () => {

@@ -1,0 +1,45 @@
+/** What the machine that has a volume knows of its copies: what arrived where, and who takes none. Times are monotonic. */
+import { REPLACE_MS, type Refusals } from './copy-plan.js';
+import { oldestOf, type SnapshotNumber } from './snapshot-number.js';
+
+/** A copy that is overdue by so long does not take the volume's place unasked, in milliseconds. */
+export const OUTDATED_MS = 60_000;
+
+export class CopyBook {
+  private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly atMs: number }>();
+  /** Since when nothing arrives; who failed last comes last. */
+  private readonly failing = new Map<string, number>();
+
+  constructor(private readonly sinceMs: number) {}
+
+  /** Also when it arrived earlier, and is found to be up to date still. */
+  arrived(node: string, number: SnapshotNumber, nowMs: number): void {
+    this.copies.set(node, { number, atMs: nowMs });
+    this.failing.delete(node);
+  }
+
+  failed(node: string, nowMs: number): void {
+    const sinceMs = this.failing.get(node) ?? nowMs;
+    this.failing.delete(node);
+    this.failing.set(node, sinceMs);
+  }
+
+  newestAt(node: string): SnapshotNumber | undefined {
+    return this.copies.get(node)?.number;
+  }
+
+  refusals(nowMs: number): Refusals {
+    const lasting = [...this.failing].filter(([, sinceMs]) => nowMs - sinceMs >= REPLACE_MS);
+    return { all: [...this.failing.keys()], lasting: lasting.map(([node]) => node) };
+  }
+
+  /** The oldest snapshot from which another machine may go on; one that nobody has when all copies are outdated. Undefined: too early to say. */
+  least(term: number, syncMs: number, nowMs: number): SnapshotNumber | undefined {
+    const isRecent = (atMs: number) => nowMs - atMs < syncMs + OUTDATED_MS;
+    const recent = [...this.copies.values()].filter(({ atMs }) => isRecent(atMs));
+    return (
+      oldestOf(recent.map(({ number }) => number)) ??
+      (isRecent(this.sinceMs) ? undefined : { term: term + 1, count: 0 })
+    );
+  }
+}
