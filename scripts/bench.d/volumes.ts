@@ -17,6 +17,8 @@ const CLASSES = '/apis/storage.k8s.io/v1/storageclasses';
 const MEGABYTES = 256;
 /** A copy is sent once in this time. */
 const SYNCING_MS = 5_000;
+/** The metric of the lag is so old at most. */
+const LAG_AGE_MS = 500;
 const BLOCK = 4_096;
 /** As large as a piece of PostgreSQL's write-ahead log. */
 const LOG_BYTES = 16 * 2 ** 20;
@@ -99,18 +101,34 @@ async function measure(context: Context, cluster: Cluster, places: readonly Plac
   await settle(8_000);
   const speed = async (place: Place): Promise<number> => {
     const command = `dd if=/dev/zero of=/${place}/large bs=1M count=${MEGABYTES} conv=fsync 2>/dev/null`;
+    const write = () => cluster.lab.exec(host, ['docker', 'exec', container, 'sh', '-c', command]);
+    // Not counted: in a virtual machine, memory that is used for the first time costs more than the disk does.
+    await write();
     const beganMs = performance.now();
-    await cluster.lab.exec(host, ['docker', 'exec', container, 'sh', '-c', command]);
+    await write();
     return MEGABYTES / ((performance.now() - beganMs) / 1000);
+  };
+  // All hosts have one disk: the copy of what one measurement wrote must not be part of the next.
+  const copied = async () => {
+    const writtenMs = performance.now();
+    await eventually('all is copied', 60_000, async () => {
+      await settle(1_000);
+      const askedMs = performance.now();
+      const metrics = await cluster.kubectlMust(1, ['get', '--raw', `/api/v1/nodes/h${host}/proxy/metrics`]);
+      const lagMs = 1_000 * Number(/^skein_volume_copy_lag_seconds\S* (\S+)/m.exec(metrics)?.[1]);
+      return askedMs - lagMs - LAG_AGE_MS > writtenMs;
+    });
   };
   const none = () => ({ volume: [], busy: [], plain: [] });
   const measured: Measured = { speed: none(), overwritten: none(), appended: none() };
   // In turns: what else the machine does hits all.
   for (let turn = 1; turn <= context.rounds; turn++) {
-    for (const place of places) {
-      measured.speed[place].push(await speed(place));
-      measured.overwritten[place].push(timeSyncs(`${root}/${place}/log`, false));
-      measured.appended[place].push(timeSyncs(`${root}/${place}/log`, true));
+    for (const kind of KINDS) {
+      for (const place of places) {
+        const log = `${root}/${place}/log`;
+        measured[kind][place].push(kind === 'speed' ? await speed(place) : timeSyncs(log, kind === 'appended'));
+        if (place === 'volume') await copied();
+      }
     }
     const last = (kind: keyof Measured) => places.map((place) => measured[kind][place].at(-1)?.toFixed(2)).join(' / ');
     context.log(`round ${turn}: ${last('speed')} MiB/s; ${last('overwritten')} and ${last('appended')} ms a sync`);
@@ -173,6 +191,6 @@ export const volumes: Bench = {
   name: 'volumes',
   about: 'writing and syncing in volumes while copies are sent, beside a plain directory',
   hosts: true,
-  limitSeconds: 600,
+  limitSeconds: 900,
   run,
 };
