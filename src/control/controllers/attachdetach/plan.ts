@@ -5,6 +5,7 @@
  * |---|---|
  * | pods there have the volume, none is there | made, unless only one node may have the volume and another still does |
  * | no pod there has it | deleted, once that node has given up the right to write to it |
+ * | pods there have it, but another node has the right to write | deleted: they would wait for each other |
  *
  * So a lost machine's volume is free as soon as the machine has certainly stopped writing, without anybody's help.
  */
@@ -29,7 +30,10 @@ export function planAttachments(
   present: readonly VolumeAttachment[],
   holder: string,
 ): AttachPlan {
-  const idle = present.filter(({ metadata, spec }) => !users.has(spec.nodeName) && !metadata.deletionTimestamp);
+  const isTaken = volume !== undefined && isForOneNode(volume) && users.has(holder);
+  const idle = present.filter(
+    ({ metadata, spec }) => (isTaken || !users.has(spec.nodeName)) && !metadata.deletionTimestamp,
+  );
   const detach = idle.filter(({ spec }) => spec.nodeName !== holder);
   const missing = [...users].filter((node) => !present.some(({ spec }) => spec.nodeName === node)).toSorted();
   if (!volume) return { attach: [], detach, blocked: [] };

@@ -28,6 +28,14 @@ describe('attachments of a volume', () => {
     { name: 'deleted where none has it', users: [], present: ['a'], detach: ['a'] },
     { name: 'kept while a lost machine may still write', users: ['b'], present: ['a'], holder: 'a', blocked: ['b'] },
     { name: 'moved once another may write', users: ['b'], present: ['a'], holder: 'b', detach: ['a'], blocked: ['b'] },
+    {
+      name: 'moved to the writer from a node that only waits',
+      users: ['a', 'b'],
+      present: ['a'],
+      holder: 'b',
+      detach: ['a'],
+      blocked: ['b'],
+    },
     { name: 'one at a time, the writer first', users: ['a', 'b'], present: [], holder: 'b', attach: ['b'] },
     {
       name: 'several where the volume allows it',
