@@ -112,6 +112,8 @@ export function createNodeVolumes(
     ...known,
     node: nodeName,
     frozen: (volume, path, use) => replicated.frozen(volume, path, use),
+    isCopy: (volume) => replicated.isCopy(volume),
+    loaded: (volume) => replicated.loaded(volume),
   });
   const usage = new VolumeUsage({ ...known, otherUse: (volume) => csi.use(volume) }, nodeName);
   return {

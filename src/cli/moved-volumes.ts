@@ -30,10 +30,7 @@ export async function moved(
   const nodes = await Promise.all(homes.map((home) => find(() => client.get<Node>(NODES, '', home))));
   if (nodes.some(isReady)) return volume;
   const home = homes.map((one) => moves.get(one)).find((one) => one !== undefined);
-  if (home === undefined) {
-    const [gone = ''] = homes;
-    throw new CliError(`its machine ${gone} is not there: say which one takes its place with --move ${gone}=NODE`);
-  }
+  if (home === undefined) throw notThere(homes[0] ?? '');
   if (!isReady(await client.get<Node>(NODES, '', home))) throw new CliError(`node ${home} is not ready`);
   const { name = '', uid = '', labels, finalizers = [] } = volume.metadata;
   const annotations = { ...volume.metadata.annotations };
@@ -54,6 +51,16 @@ export async function moved(
   await find(() => client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata: { uid, finalizers: null } }));
   return client.create<PersistentVolume>(PERSISTENTVOLUMES, fresh);
 }
+
+/** The machine itself while it is there, else the one that takes its place. */
+export async function standIn(client: Client, node: string, moves: ReadonlyMap<string, string>): Promise<string> {
+  const home = isReady(await find(() => client.get<Node>(NODES, '', node))) ? node : moves.get(node);
+  if (home === undefined) throw notThere(node);
+  return home;
+}
+
+const notThere = (gone: string) =>
+  new CliError(`its machine ${gone} is not there: say which one takes its place with --move ${gone}=NODE`);
 
 const isReady = (node: Node | undefined) =>
   node?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;

@@ -91,6 +91,8 @@ export function fitsNode(
 
 /** On a volume with copies: the nodes that have one. It changes, where node affinity cannot. */
 export const COPIES = 'volumes.skein.dev/copies';
+/** Those of them at which the last copy did not arrive: a pod there might have to wait for it. */
+export const BEHIND = 'volumes.skein.dev/behind';
 
 /** The nodes, by host name, that a volume is tied to; none when it is not tied to any. */
 export function homesOf(volume: DeepReadonly<PersistentVolume>): string[] {

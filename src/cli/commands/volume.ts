@@ -13,7 +13,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/co
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
-import { moved, movesOf } from '../moved-volumes.js';
+import { moved, movesOf, standIn } from '../moved-volumes.js';
 
 type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
 
@@ -82,7 +82,7 @@ async function loadVolumes(
       const volume = await moved(client, found.volume, moves);
       await client.connection.request({
         method: 'PUT',
-        path: archivePath(await machineOf(client, volume), volume),
+        path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume),
         contentType: 'application/x-tar',
         body: createReadStream(join(directory, file)),
         timeoutMs: 0,

@@ -243,6 +243,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
         get: () => ({ ...volume, metadata: { ...volume.metadata, annotations: { [COPIES]: 'here' } } }),
       } as never,
       frozen: (_name, where, use) => use(where),
+      isCopy: () => Promise.resolve(false),
+      loaded: () => Promise.resolve(),
     });
     const server = createServer((request, response) => void answer(request, response)).listen(0, '127.0.0.1');
     await once(server, 'listening');

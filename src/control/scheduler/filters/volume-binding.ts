@@ -17,7 +17,7 @@ export const volumeBinding = (view: VolumeLister, isAlive: (node: string) => boo
       return { check: () => refusal, barred: claims.barred };
     }
     const { bound, open } = claims;
-    const reaches = reachOf(bound);
+    const reaches = reachOf(bound, isAlive);
     if (!reaches && open.length === 0) return undefined;
     return {
       check: (node) => {

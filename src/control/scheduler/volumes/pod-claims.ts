@@ -7,6 +7,7 @@ import {
   ANNOTATION,
   annotationOf,
   claimNameOf,
+  BEHIND,
   COPIES,
   foreignClaimText,
   homesOf,
@@ -122,10 +123,15 @@ function hasCapacity(
 }
 
 /** The nodes that reach all of these volumes, as one predicate read once. */
-export function reachOf(volumes: readonly PersistentVolume[]): NodePredicate | undefined {
+export function reachOf(
+  volumes: readonly PersistentVolume[],
+  isAlive: (node: string) => boolean,
+): NodePredicate | undefined {
   const rules = volumes.flatMap((volume) => {
     if (annotationOf(volume, COPIES) !== undefined) {
-      const homes = new Set(homesOf(volume));
+      const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+      const current = homesOf(volume).filter((home) => !behind.includes(home));
+      const homes = new Set(current.some(isAlive) ? current : homesOf(volume));
       return [[(node: SelectableNode) => homes.has(node.name)]];
     }
     const terms = volume.spec?.nodeAffinity?.required?.nodeSelectorTerms.map(compileNodeTerm);

@@ -33,6 +33,10 @@ export interface VolumeArchivesDeps {
   readonly volumes: Lister<PersistentVolume>;
   /** The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where there are no snapshots. */
   readonly frozen: <T>(volume: string, path: string, use: (path: string) => Promise<T>) => Promise<T>;
+  /** Whether this machine has a copy of another's volume, from which pods can go on. */
+  readonly isCopy: (volume: string) => Promise<boolean>;
+  /** The volume has got its files out of an archive. */
+  readonly loaded: (volume: string) => Promise<void>;
 }
 
 class Refusal extends Error {}
@@ -63,7 +67,10 @@ async function answer(
 ): Promise<void> {
   if (request.method === 'GET') return save(deps, volume, response);
   if (request.method !== 'PUT') return void response.writeHead(405).end();
+  if (await deps.isCopy(volume))
+    throw new Refusal(`node ${deps.node} has a copy of the volume ${volume}: nothing was changed`);
   await load(deps, volume, request);
+  await deps.loaded(volume);
   response.writeHead(204).end();
 }
 

@@ -8,7 +8,7 @@ export const OUTDATED_MS = 60_000;
 export class CopyBook {
   private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly atMs: number }>();
   /** Since when nothing arrives; who failed last comes last. */
-  private readonly failing = new Map<string, number>();
+  private readonly failing = new Map<string, { readonly sinceMs: number; readonly nextMs: number }>();
 
   constructor(private readonly sinceMs: number) {}
 
@@ -18,10 +18,14 @@ export class CopyBook {
     this.failing.delete(node);
   }
 
-  failed(node: string, nowMs: number): void {
-    const sinceMs = this.failing.get(node) ?? nowMs;
+  failed(node: string, nowMs: number, restMs: number): void {
+    const sinceMs = this.failing.get(node)?.sinceMs ?? nowMs;
     this.failing.delete(node);
-    this.failing.set(node, sinceMs);
+    this.failing.set(node, { sinceMs, nextMs: nowMs + restMs });
+  }
+
+  rests(node: string, nowMs: number): boolean {
+    return nowMs < (this.failing.get(node)?.nextMs ?? nowMs);
   }
 
   newestAt(node: string): SnapshotNumber | undefined {
@@ -29,7 +33,7 @@ export class CopyBook {
   }
 
   refusals(nowMs: number): Refusals {
-    const lasting = [...this.failing].filter(([, sinceMs]) => nowMs - sinceMs >= REPLACE_MS);
+    const lasting = [...this.failing].filter(([, { sinceMs }]) => nowMs - sinceMs >= REPLACE_MS);
     return { all: [...this.failing.keys()], lasting: lasting.map(([node]) => node) };
   }
 

@@ -54,6 +54,10 @@ export function copiesAfter({ kept, givenUp, copies }: CopyPlan, reached: Iterab
   return [...holders];
 }
 
+/** The same for the last copy before a volume is given back: no living machine is struck off, for a pod may wait there. */
+export const lastCopiesAfter = (plan: CopyPlan, reached: readonly string[]): string[] =>
+  copiesAfter(plan, [...reached, ...plan.givenUp.filter((home) => plan.targets.includes(home))]);
+
 /** Whether a machine has not been ready for so long, in milliseconds. */
 export const isAway = (node: Node | undefined, ms: number, nowMs: number): boolean =>
   !isReady(node) && awayMs(node, nowMs) >= ms;

@@ -179,9 +179,29 @@ export class ReplicatedVolumes implements Receiver {
 
   // ---- Snapshots that users take
 
-  /** A machine that writes to a volume, or did last, has it; others have snapshots of it. */
+  /** A machine that writes to a volume, or did last, has it; others have snapshots of it, or what it was when they were lost. */
   async has(volume: string): Promise<boolean> {
-    return (await this.deps.pool.find(volume)) !== undefined;
+    return !(await this.othersLease(volume)) && (await this.deps.pool.find(volume)) !== undefined;
+  }
+
+  private async othersLease(volume: string): Promise<Lease | undefined> {
+    await this.informer.synced;
+    return this.leases.isMine(volume) ? undefined : this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
+  }
+
+  /** See `VolumeArchivesDeps`. */
+  async isCopy(volume: string): Promise<boolean> {
+    return (await this.othersLease(volume)) !== undefined && (await this.list(volume)).length > 0;
+  }
+
+  /** See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes and sends a new one. */
+  async loaded(volume: string): Promise<void> {
+    const lease = await this.othersLease(volume);
+    if (lease) await (await this.snapshots()).take(volume, { term: (lease.spec?.leaseTransitions ?? 0) + 1, count: 1 });
+    else if (!this.leases.isMine(volume)) return;
+    await this.leases.acquire(volume).catch((error: unknown) => {
+      this.deps.log.info('a loaded volume is left for its first pod to take', { volume, error: errorText(error) });
+    });
   }
 
   async take(volume: string, snapshot: string): Promise<void> {
@@ -216,7 +236,7 @@ export class ReplicatedVolumes implements Receiver {
 
   /** Makes a volume with the content of a snapshot, or of another volume, that one of these machines has. */
   async fill(volume: string, bytes: number, source: VolumeSource): Promise<void> {
-    if (await this.has(volume)) return;
+    if (await this.deps.pool.find(volume)) return;
     const { pool } = await this.deps.pool.btrfs();
     await pool.checkRoom(bytes);
     const snapshots = await this.snapshots();

@@ -3,33 +3,28 @@
  * other machine has; where nothing was written since, that one is as good as new. A machine that is gone for {@link REPLACE_MS} has its copy made anew elsewhere. When no pod here uses a volume any more, a last
  * snapshot is sent and the volume given back, so that the pod finds everything wherever it goes. A machine that was away then gets it when it is back.
  */
-import type { Cancel, Clock } from '../../../base/clock.js';
+import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
-import { errorText, type Logger } from '../../../base/log.js';
+import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
-import { COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import { annotationOf, BEHIND, COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 import { CopyBook } from './copy-book.js';
-import { copiesAfter, isAway, planCopies, type CopyPlan } from './copy-plan.js';
+import { copiesAfter, lastCopiesAfter, planCopies, type CopyPlan } from './copy-plan.js';
+import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { mostBehindMs, type LastCopy } from './lag.js';
-import { commonNumber, compareNumbers, newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
+import { compareNumbers, newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { Snapshots } from './snapshots.js';
-import { listAt, sendTo, type NodeRequest } from './transfer.js';
 import type { WriteLeases } from './write-leases.js';
 
-export interface ReplicatorDeps {
+export interface ReplicatorDeps extends CopySenderDeps {
   readonly client: Client;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly metrics: Metrics;
-  readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release' | 'grants' | 'demand'>;
-  readonly snapshots: () => Promise<Snapshots>;
-  readonly request: NodeRequest;
+  readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release' | 'grants' | 'demand' | 'surpass'>;
   /** Volumes that pods on this machine use. */
   readonly used: () => Promise<ReadonlySet<string>>;
   /** Told again and again how far behind the copies may be, in milliseconds; undefined while there is none. */
@@ -54,6 +49,8 @@ interface Progress {
 interface Delivery {
   readonly number: SnapshotNumber;
   readonly book: CopyBook;
+  /** Of how many machines the PersistentVolume says that they have it. */
+  noted: number;
   busy: boolean;
   nextMs: number;
 }
@@ -69,10 +66,6 @@ const QUIET_MS = 60_000;
 const TICK_MS = 500;
 /** After a copy that reached nobody. */
 const RETRY_MS = 1_000;
-/** Nothing is sent any more to a machine that is not ready for so long: a connection that was cut may take minutes to end. */
-const GIVE_UP_MS = 15_000;
-/** A full copy of a large volume takes its time. */
-const SEND_TIMEOUT_MS = 6 * 3_600_000;
 
 export class Replicator implements Service {
   readonly name = 'volumes/replicator';
@@ -81,13 +74,14 @@ export class Replicator implements Service {
   private readonly abort = new AbortController();
   private cancel: Cancel | undefined;
   private ticking = false;
-  private readonly sending = new Set<{ readonly target: string; readonly abort: AbortController }>();
+  private readonly sender: CopySender;
   private readonly lag;
 
   constructor(
     private readonly deps: ReplicatorDeps,
     private readonly node: string,
   ) {
+    this.sender = new CopySender(deps, this.abort.signal);
     const labels = ['namespace', 'persistentvolumeclaim'];
     this.lag = deps.metrics.gauge(
       'skein_volume_copy_lag_seconds',
@@ -110,10 +104,8 @@ export class Replicator implements Service {
   private async tick(): Promise<void> {
     if (this.ticking) return;
     this.ticking = true;
-    const { clock, nodes } = this.deps;
-    for (const { target, abort } of this.sending) {
-      if (isAway(nodes.get('', target), GIVE_UP_MS, clock.nowMs())) abort.abort(new Error(`node ${target} is away`));
-    }
+    const { clock } = this.deps;
+    this.sender.giveUpWhoIsAway();
     try {
       this.deliverAll();
       const holding = this.deps.leases.holding();
@@ -122,7 +114,8 @@ export class Replicator implements Service {
         this.progress.delete(name);
         if (shownAs) this.lag.remove(shownAs);
       }
-      if (holding.size === 0) return;
+      // Before nodes are known, every machine with a copy would seem to have left the cluster.
+      if (holding.size === 0 || !this.deps.nodes.get('', this.node)) return;
       const { grants } = this.deps.leases;
       const used = await this.deps.used();
       const now = clock.monotonicMs();
@@ -156,7 +149,7 @@ export class Replicator implements Service {
       if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) continue;
       let delivery = this.deliveries.get(name);
       if (!delivery || compareNumbers(delivery.number, number) !== 0) {
-        delivery = { number, book: new CopyBook(now), busy: false, nextMs: now };
+        delivery = { number, book: new CopyBook(now), noted: 0, busy: false, nextMs: now };
         this.deliveries.set(name, delivery);
       }
       if (delivery.busy || now < delivery.nextMs) continue;
@@ -173,12 +166,15 @@ export class Replicator implements Service {
     const { number, book } = delivery;
     try {
       const plan = this.plan(volume, book);
-      const missing = plan.targets.filter((target) => !book.newestAt(target) || !plan.kept.includes(target));
-      if (missing.length === 0) return;
-      const { reached } = await this.sendAll(name, number, missing, book);
-      delivery.nextMs =
-        clock.monotonicMs() + (reached.length === missing.length ? RETRY_MS : settingsOf(volume).syncMs);
-      await this.noteHomes(volume, copiesAfter(plan, reached));
+      const having = () => plan.targets.filter((target) => book.newestAt(target));
+      const missing = this.sender.free(name, plan.targets, book).filter((target) => !book.newestAt(target));
+      const { reached } = await this.sender.send(name, number, missing, book);
+      if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + settingsOf(volume).syncMs;
+      const isNews = missing.length > 0 || having().length !== delivery.noted;
+      if (!isNews || !this.deps.leases.returned().has(name)) return;
+      const { length } = having();
+      await this.noteHomes(volume, lastCopiesAfter(plan, having()), having());
+      delivery.noted = length;
     } catch (error) {
       delivery.nextMs = clock.monotonicMs() + settingsOf(volume).syncMs;
       log.warn('the last copy of a volume was not sent', { volume: name, error: errorText(error) });
@@ -237,7 +233,10 @@ export class Replicator implements Service {
     try {
       if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
       const plan = this.plan(volume, book);
-      if (plan.targets.length === 0 && !leaving) {
+      const targets = this.sender.free(name, plan.targets, book);
+      // Who is away, or has no copy yet, gets the last one later.
+      const awaited = plan.targets.filter((target) => plan.kept.includes(target));
+      if (leaving ? !awaited.every((target) => targets.includes(target)) : targets.length === 0) {
         // The first machine that is back gets its copy at once.
         if (copies > 0) state.nextMs = began;
         return;
@@ -251,23 +250,24 @@ export class Replicator implements Service {
       }
       const present = await snapshots.list(name);
       const newest = newestOf(present);
+      if (newest && newest.term > term) return this.deps.leases.surpass(name, newest.term);
       const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
       await snapshots.take(name, number);
-      const { reached, bytes } = await this.sendAll(name, number, plan.targets, book);
-      const others = copiesAfter(plan, reached);
+      const { reached, bytes } = await this.sender.send(name, number, targets, book);
+      const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, reached);
       // Without what a machine has, it would need all of the volume again.
-      await snapshots.prune(
-        name,
-        others.flatMap((other) => book.newestAt(other) ?? oldestOf(present) ?? []),
-      );
+      const bases = [
+        ...others.map((other) => book.newestAt(other) ?? oldestOf(present)),
+        ...plan.targets.filter((target) => !others.includes(target)).map((target) => book.newestAt(target)),
+      ];
+      await snapshots.prune(name, [...bases.filter((base) => base !== undefined), ...this.sender.inUse(name)]);
       const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
       state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
       if (reached.length > 0) state.copied = { takenMs: began, tookMs: clock.monotonicMs() - began };
       else state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
-      await this.noteHomes(volume, others);
-      // Who is away, or has no copy yet, gets the last one later.
-      const isAwaited = plan.targets.some((target) => plan.kept.includes(target) && !reached.includes(target));
-      if (leaving && !isAwaited) await this.deps.leases.release(name, number, leaving.grants);
+      await this.noteHomes(volume, others, reached);
+      if (leaving && awaited.every((target) => reached.includes(target)))
+        await this.deps.leases.release(name, number, leaving.grants);
     } catch (error) {
       log.warn('a volume was not copied', { volume: name, error: errorText(error) });
     }
@@ -291,60 +291,18 @@ export class Replicator implements Service {
     return planCopies({ homes: homesOf(volume), self: this.node, copies, refusals }, nodes.list(), clock.nowMs());
   }
 
-  /** Resolves with who has it now, and the most bytes that one of them needed. */
-  private async sendAll(name: string, number: SnapshotNumber, targets: readonly string[], book: CopyBook) {
-    const { clock, log } = this.deps;
-    const snapshots = await this.deps.snapshots();
-    const reached: string[] = [];
-    let bytes = 0;
-    await Promise.all(
-      targets.map(async (target) => {
-        try {
-          const sent = await this.sendOne(snapshots, name, number, target);
-          bytes = Math.max(bytes, sent);
-          reached.push(target);
-          book.arrived(target, number, clock.monotonicMs());
-        } catch (error) {
-          book.failed(target, clock.monotonicMs());
-          log.warn('a volume was not copied', { volume: name, to: target, error: errorText(error) });
-        }
-      }),
-    );
-    return { reached, bytes };
-  }
-
-  private async sendOne(snapshots: Snapshots, name: string, number: SnapshotNumber, target: string): Promise<number> {
-    const { request, log } = this.deps;
-    const entry = { target, abort: new AbortController() };
-    const signal = AbortSignal.any([this.abort.signal, entry.abort.signal, AbortSignal.timeout(SEND_TIMEOUT_MS)]);
-    this.sending.add(entry);
-    try {
-      const there = await listAt(request, target, name, signal);
-      if (there.some((one) => compareNumbers(one, number) === 0)) return 0;
-      const base = commonNumber(await snapshots.list(name), there);
-      const send = async (from: SnapshotNumber | undefined) =>
-        sendTo(request, target, name, number, await snapshots.send(name, number, from, signal), signal);
-      try {
-        return await send(base);
-      } catch (error) {
-        if (!base || signal.aborted) throw error;
-        log.info('sending all of a volume, a difference did not do', {
-          volume: name,
-          to: target,
-          error: errorText(error),
-        });
-        return await send(undefined);
-      }
-    } finally {
-      this.sending.delete(entry);
-    }
-  }
-
-  private async noteHomes(volume: PersistentVolume, others: readonly string[]): Promise<void> {
-    const wanted = [this.node, ...others].sort();
-    const before = homesOf(volume).sort();
-    if (wanted.join(',') === before.join(',')) return;
-    const metadata = { annotations: { [COPIES]: wanted.join(',') } };
+  private async noteHomes(
+    volume: PersistentVolume,
+    others: readonly string[],
+    reached: readonly string[],
+  ): Promise<void> {
+    const homes = [this.node, ...others].sort().join();
+    const behind = others
+      .filter((other) => !reached.includes(other))
+      .sort()
+      .join();
+    if (homes === homesOf(volume).sort().join() && behind === (annotationOf(volume, BEHIND) ?? '')) return;
+    const metadata = { annotations: { [COPIES]: homes, [BEHIND]: behind || null } };
     await this.deps.client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', volume.metadata.name ?? '', 'merge', {
       metadata,
     });

@@ -34,6 +34,8 @@ export class Snapshots {
   private readonly own: string;
   private readonly received: string;
   private readonly receiving = new Set<string>();
+  /** Of all copies: those that come at the same time share the room. */
+  private bytesReceived = 0;
   private deleted = 0;
 
   /** @param root of the btrfs that also holds the volumes, in `volumes/`. */
@@ -174,11 +176,14 @@ export class Snapshots {
   private async whileThereIsRoom(): Promise<Transform> {
     // Counted here: btrfs does not tell of what it has not written yet.
     const { bavail, blocks, bsize } = await statfs(this.root);
-    let left = Math.max(bavail * bsize - Math.min(blocks * bsize * SPARED_SHARE, SPARED_BYTES), SMALL_BYTES);
+    const limit = this.bytesReceived + bavail * bsize - Math.min(blocks * bsize * SPARED_SHARE, SPARED_BYTES);
+    let own = 0;
     return new Transform({
-      transform(chunk: Buffer, _encoding, done) {
-        left -= chunk.length;
-        done(left < 0 ? new PoolError('ERR_POOL_FULL', 'there is no room for a copy on this machine') : null, chunk);
+      transform: (chunk: Buffer, _encoding, done) => {
+        own += chunk.length;
+        this.bytesReceived += chunk.length;
+        const isFull = own > SMALL_BYTES && this.bytesReceived > limit;
+        done(isFull ? new PoolError('ERR_POOL_FULL', 'there is no room for a copy on this machine') : null, chunk);
       },
     });
   }

@@ -6,12 +6,13 @@
  * | `GET /skein/v1/volumes/<name>` | the complete snapshots there, `["3.16"]` |
  * | `GET /skein/v1/volumes/<name>/<number>` | that snapshot |
  * | `GET /skein/v1/volumes/<name>/as/<other>` | the volume as it is now, as snapshot {@link ONLY} of `other` |
- * | `PUT /skein/v1/volumes/<name>/<number>` | 204 when it is complete and on disk; 409 when the machine writes to the volume itself |
+ * | `PUT /skein/v1/volumes/<name>/<number>` | 204 when it is complete and on disk; 409 when the machine writes to the volume itself; 507 when it has no room |
  */
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { errorText, type Logger } from '../../../base/log.js';
+import { PoolError } from '../pool/volume-pool.js';
 import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 const PATH = '/skein/v1/volumes/';
@@ -34,6 +35,9 @@ export class Refused extends Error {
   readonly code = 'ERR_VOLUME_REFUSED';
 }
 
+const NO_ROOM = 507;
+export const isNoRoom = (error: unknown): boolean => error instanceof PoolError && error.code === 'ERR_POOL_FULL';
+
 /** Answers requests for {@link PATH}; false leaves others alone. Only for callers that were found to be peers. */
 export const transferHandler =
   (receiver: Receiver, log: Logger) =>
@@ -42,7 +46,10 @@ export const transferHandler =
     answer(receiver, request, response).catch((error: unknown) => {
       log.warn('a copy of a volume did not arrive', { url: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();
-      else response.writeHead(error instanceof Refused ? 409 : 500, { connection: 'close' }).end(errorText(error));
+      else
+        response
+          .writeHead(error instanceof Refused ? 409 : isNoRoom(error) ? NO_ROOM : 500, { connection: 'close' })
+          .end(errorText(error));
     });
     return true;
   };
@@ -121,6 +128,7 @@ async function textOf(response: IncomingMessage): Promise<string> {
     text += String(chunk);
     if (text.length > MAX_ANSWER_BYTES) throw new Error('the answer is too long');
   }
+  if (response.statusCode === NO_ROOM) throw new PoolError('ERR_POOL_FULL', text.slice(0, 300));
   if ((response.statusCode ?? 500) >= 300) throw new Error(`status ${response.statusCode}: ${text.slice(0, 300)}`);
   return text;
 }

@@ -64,6 +64,7 @@ interface Held {
   grant?: number;
   /** For the next renewal to say. */
   least?: SnapshotNumber | undefined;
+  term?: number;
 }
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
@@ -186,6 +187,12 @@ export class WriteLeases implements Service {
     if (held) held.least = least;
   }
 
+  /** From the next renewal on, the term is a later one than this: a Lease out of a backup is older than the snapshots that machines have. */
+  surpass(volume: string, term: number): void {
+    const held = this.held.get(volume);
+    if (held) held.term = Math.max(held.term ?? 0, term + 1);
+  }
+
   /** Whether this node has the newest data of the volume. */
   isMine(volume: string): boolean {
     const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
@@ -264,7 +271,11 @@ export class WriteLeases implements Service {
       holderIdentity: this.node,
       leaseDurationSeconds: TAKE_MS / 1000,
       renewTime,
-      ...(mine ? {} : { acquireTime: renewTime, leaseTransitions: (lease?.spec?.leaseTransitions ?? 0) + 1 }),
+      ...(mine ? {} : { acquireTime: renewTime }),
+      leaseTransitions: Math.max(
+        (lease?.spec?.leaseTransitions ?? 0) + (mine ? 0 : 1),
+        this.held.get(volume)?.term ?? 0,
+      ),
     };
     const owner = this.deps.ownerOf(volume);
     const owned = owner ? { ownerReferences: [owner] } : {};

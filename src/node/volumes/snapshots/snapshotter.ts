@@ -13,7 +13,7 @@ import {
   VOLUMESNAPSHOTCONTENTS,
   type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer, Lister } from '../../../client/informer.js';
@@ -25,6 +25,7 @@ export interface SnapshotterDeps {
   readonly metrics: Metrics;
   readonly contents: Informer<VolumeSnapshotContent>;
   readonly volumes: Lister<PersistentVolume>;
+  readonly nodes: Lister<Node>;
   readonly data: SnapshotData;
 }
 
@@ -62,12 +63,16 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     if (homesOfSnapshot(content)[0] === node && volume) return spread(content, volume);
   }
 
-  async function take(content: VolumeSnapshotContent, volume: PersistentVolume | undefined) {
+  async function take(
+    content: VolumeSnapshotContent,
+    volume: PersistentVolume | undefined,
+  ): Promise<ReconcileResult | void> {
     const { name = '' } = content.metadata;
     const { volumeHandle = '' } = content.spec.source;
     // One that was there before it had an object: who makes that says where it is.
     if (!volumeHandle) return;
-    if (!(await data.has(volumeHandle))) return;
+    // It may come here before anybody has taken one.
+    if (!(await data.has(volumeHandle))) return { requeueAfterMs: RETRY_MS };
     try {
       await data.take(volumeHandle, name);
     } catch (error) {
@@ -124,11 +129,13 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
       metadata: { ...content.metadata, annotations: { ...content.metadata.annotations, [COPIES]: homes.join(',') } },
     });
 
-  async function remove(content: VolumeSnapshotContent): Promise<void> {
+  async function remove(content: VolumeSnapshotContent): Promise<ReconcileResult | void> {
     const { name = '', finalizers = [] } = content.metadata;
-    const homes = homesOfSnapshot(content);
+    if (!finalizers.includes(CONTENT_FINALIZER)) return;
+    // Machines that were taken out of the cluster are not waited for. This node is there as soon as any are known.
+    const homes = homesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));
     const isNobodys = homes.length === 0;
-    if (!finalizers.includes(CONTENT_FINALIZER) || (!isNobodys && !homes.includes(node))) return;
+    if (!isNobodys && !homes.includes(node)) return { requeueAfterMs: RETRY_MS };
     if (content.spec.deletionPolicy === 'Delete' && !isNobodys) await data.remove(name);
     const others = homes.filter((home) => home !== node);
     try {

@@ -8,8 +8,9 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { noMetrics } from '../../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { PERSISTENTVOLUMES } from '../../../../../src/api/resource.js';
-import { homesOf, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import { annotationOf, BEHIND, homesOf, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../../../src/api/types/core-v1.js';
+import { PoolError } from '../../../../../src/node/volumes/pool/volume-pool.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
 import type { SnapshotNumber } from '../../../../../src/node/volumes/replicated/snapshot-number.js';
 import type { Snapshots } from '../../../../../src/node/volumes/replicated/snapshots.js';
@@ -29,6 +30,10 @@ describe('copies of volumes', () => {
   let asked: number;
   let isUsed: boolean;
   let isWritten: boolean;
+  let term: number;
+  let taken: SnapshotNumber[];
+  /** Further machines, which never answer. */
+  let slow: Node[];
   let client: MemoryClient;
   let least: SnapshotNumber | undefined;
   let spared: readonly SnapshotNumber[] | undefined;
@@ -72,7 +77,7 @@ describe('copies of volumes', () => {
       metadata: { name: 'v' },
       spec: { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v', volumeAttributes: { copies: '1', syncSeconds: '5' } } },
     });
-    const taken: SnapshotNumber[] = [];
+    [term, taken, slow] = [1, [], []];
     const snapshots: Partial<Snapshots> = {
       list: () => Promise.resolve([...taken]),
       take: (_, number) => Promise.resolve(void taken.push(number)),
@@ -87,17 +92,19 @@ describe('copies of volumes', () => {
         clock,
         log: silentLogger,
         metrics: noMetrics,
-        nodes: lister(() => [other]),
+        nodes: lister(() => [other, ...slow]),
         volumes: lister(() => client.all<PersistentVolume>(PERSISTENTVOLUMES)),
         leases: {
           grants: 0,
+          surpass: (_, other) => (term = other + 1),
           demand: (_, number) => (least = number),
-          holding: () => new Map(returned ? [] : [['v', 1]]),
+          holding: () => new Map(returned ? [] : [['v', term]]),
           returned: () => new Map(returned ? [['v', returned]] : []),
           release: (_, final) => Promise.resolve(void (returned = final)),
         },
         snapshots: () => Promise.resolve(snapshots as Snapshots),
-        request: (_, method, path, signal) => {
+        request: (to, method, path, signal) => {
+          if (to !== 'b') return request({ port, method, path: '/unanswered', ...(signal ? { signal } : {}) });
           asked += 1;
           return request({ port, method, path, ...(signal ? { signal } : {}) }).once('close', () => (asked -= 1));
         },
@@ -167,6 +174,10 @@ describe('copies of volumes', () => {
     receive = () => Promise.reject(new Error('the agent starts again'));
     await pass(15_000);
     assert.deepEqual(client.all<PersistentVolume>(PERSISTENTVOLUMES).map(homesOf), [['a', 'b']]);
+    assert.deepEqual(
+      client.all<PersistentVolume>(PERSISTENTVOLUMES).map((one) => annotationOf(one, BEHIND)),
+      ['b'],
+    );
     assert.deepEqual(spared, [{ term: 1, count: 1 }]);
   });
 
@@ -181,6 +192,43 @@ describe('copies of volumes', () => {
     other = node('True');
     await pass(1_500);
     assert.deepEqual(least, { term: 1, count: 2 });
+  });
+
+  it('go on to one machine while another takes long over its first', async () => {
+    await client.patch(PERSISTENTVOLUMES, '', 'v', 'merge', { spec: { csi: { volumeAttributes: { copies: '2' } } } });
+    other = node('True');
+    slow = [{ ...other, metadata: { name: 'c' } }];
+    await pass(12_000);
+    assert.deepEqual(arrived, [1, 2, 3]);
+    assert.deepEqual(
+      spared?.map(({ count }) => count),
+      [3, 1],
+    );
+  });
+
+  it('leave a machine without room alone for a while', async () => {
+    other = node('True');
+    await pass(1_000);
+    let tries = 0;
+    receive = () => Promise.reject(new PoolError('ERR_POOL_FULL', `no room for try ${++tries}`));
+    await pass(30_000);
+    assert.equal(tries, 1);
+    await pass(10_000);
+    assert.equal(tries, 2);
+  });
+
+  it('get higher numbers than those that this machine has from before a restore', async () => {
+    taken.push({ term: 5, count: 9 });
+    other = node('True');
+    await pass(6_000);
+    assert.deepEqual(taken.slice(1), [{ term: 6, count: 1 }]);
+  });
+
+  it('get higher numbers than those that the other machine has from before a restore', async () => {
+    arrived.push(9);
+    other = node('True');
+    await pass(3_000);
+    assert.deepEqual([taken.at(-1), arrived], [{ term: 2, count: 1 }, [9, 1]]);
   });
 
   it('have everything of a volume that was given back, also where nobody was then', async () => {

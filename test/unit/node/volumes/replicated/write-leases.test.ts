@@ -75,6 +75,12 @@ describe('the right to write to a volume', () => {
     assert.equal(holder(), '');
   });
 
+  it('gets a later term than any snapshot has', async () => {
+    a.surpass('v', 5);
+    await pass(2 * RENEW_MS);
+    assert.equal(a.holding().get('v'), 6);
+  });
+
   it('goes to an outdated copy only when the Node of the lost holder is deleted', async () => {
     a.demand('v', { term: 2, count: 0 });
     await firstIsLost();

@@ -1,0 +1,122 @@
+/** Brings snapshots to other machines, each as its difference from the newest one that both have. One of a volume at a time goes to a machine. */
+import type { Clock } from '../../../base/clock.js';
+import { deferred } from '../../../base/deferred.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import type { Node } from '../../../api/types/core-v1.js';
+import type { Lister } from '../../../client/informer.js';
+import type { CopyBook } from './copy-book.js';
+import { isAway } from './copy-plan.js';
+import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
+import type { Snapshots } from './snapshots.js';
+import { isNoRoom, listAt, sendTo, type NodeRequest } from './transfer.js';
+import type { WriteLeases } from './write-leases.js';
+
+export interface CopySenderDeps {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly nodes: Lister<Node>;
+  readonly leases: Pick<WriteLeases, 'surpass'>;
+  readonly snapshots: () => Promise<Snapshots>;
+  readonly request: NodeRequest;
+}
+
+interface Sending {
+  readonly volume: string;
+  readonly number: SnapshotNumber;
+  readonly target: string;
+  readonly abort: AbortController;
+  base?: SnapshotNumber | undefined;
+}
+
+/** Nothing is sent any more to a machine that is not ready for so long: a connection that was cut may take minutes to end. */
+const GIVE_UP_MS = 15_000;
+/** A full copy of a large volume takes its time. */
+const SEND_TIMEOUT_MS = 6 * 3_600_000;
+/** Once one machine has a snapshot, the others are waited for so long; then theirs go on beside the next ones. */
+const OTHERS_MS = 2_000;
+/** A machine without room is left alone for so long. */
+const NO_ROOM_MS = 30_000;
+
+export class CopySender {
+  private readonly sending = new Set<Sending>();
+
+  constructor(
+    private readonly deps: CopySenderDeps,
+    private readonly stopped: AbortSignal,
+  ) {}
+
+  /** To be called again and again. */
+  giveUpWhoIsAway(): void {
+    const { nodes, clock } = this.deps;
+    for (const { target, abort } of this.sending) {
+      if (isAway(nodes.get('', target), GIVE_UP_MS, clock.nowMs())) abort.abort(new Error(`node ${target} is away`));
+    }
+  }
+
+  /** Those of the machines that can take a snapshot of the volume now. */
+  free(volume: string, targets: readonly string[], book: CopyBook): string[] {
+    const busy = this.of(volume).map(({ target }) => target);
+    return targets.filter((target) => !busy.includes(target) && !book.rests(target, this.deps.clock.monotonicMs()));
+  }
+
+  /** Snapshots of the volume that are being read. */
+  inUse(volume: string): SnapshotNumber[] {
+    return this.of(volume).flatMap(({ number, base }) => (base ? [number, base] : [number]));
+  }
+
+  /** Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the book, also a later one. */
+  async send(
+    volume: string,
+    number: SnapshotNumber,
+    targets: readonly string[],
+    book: CopyBook,
+  ): Promise<{ readonly reached: readonly string[]; readonly bytes: number }> {
+    const { clock, log } = this.deps;
+    const sent = new Map<string, number>();
+    const enough = deferred();
+    const all = targets.map(async (target) => {
+      const sending = { volume, number, target, abort: new AbortController() };
+      this.sending.add(sending);
+      try {
+        sent.set(target, await this.sendOne(sending));
+        book.arrived(target, number, clock.monotonicMs());
+        if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
+      } catch (error) {
+        book.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
+        log.warn('a volume was not copied', { volume, to: target, error: errorText(error) });
+      } finally {
+        this.sending.delete(sending);
+      }
+    });
+    await Promise.race([Promise.all(all), enough.promise]);
+    return { reached: [...sent.keys()], bytes: Math.max(0, ...sent.values()) };
+  }
+
+  private of(volume: string): Sending[] {
+    return [...this.sending].filter((one) => one.volume === volume);
+  }
+
+  private async sendOne(sending: Sending): Promise<number> {
+    const { request, log, leases } = this.deps;
+    const { volume, number, target, abort } = sending;
+    const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(SEND_TIMEOUT_MS)]);
+    const snapshots = await this.deps.snapshots();
+    const there = await listAt(request, target, volume, signal);
+    const newest = newestOf(there);
+    if (newest && compareNumbers(newest, number) === 0) return 0;
+    if (newest && compareNumbers(newest, number) > 0) {
+      leases.surpass(volume, newest.term);
+      throw new Error('it has a snapshot with a higher number');
+    }
+    sending.base = commonNumber(await snapshots.list(volume), there);
+    const send = async (from: SnapshotNumber | undefined) =>
+      sendTo(request, target, volume, number, await snapshots.send(volume, number, from, signal), signal);
+    try {
+      return await send(sending.base);
+    } catch (error) {
+      if (!sending.base || signal.aborted || isNoRoom(error)) throw error;
+      log.info('sending all of a volume, a difference did not do', { volume, to: target, error: errorText(error) });
+      return send(undefined);
+    }
+  }
+}
