@@ -1,0 +1,42 @@
+/** Two agents and a witness, as processes. */
+import assert from 'node:assert/strict';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { MAIN } from './harness/agent.js';
+import { localAgents, type LocalAgent } from './harness/local-agent.js';
+import { eventually } from './harness/wait.js';
+
+const LEASES = '/apis/coordination.k8s.io/v1/namespaces/default/leases';
+
+describe('a witness', function () {
+  this.timeout(180_000);
+  let folder: string;
+  let agents: LocalAgent[];
+
+  before(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'skein-witness-'));
+    agents = await localAgents(3, folder);
+  });
+  after(async () => {
+    await Promise.all(agents.map((agent) => agent.kill()));
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  it('is the majority beside the last of two machines, and no node', async () => {
+    const [first, second, witness] = agents as [LocalAgent, LocalAgent, LocalAgent];
+    await first.start(MAIN);
+    await first.ready(1);
+    const token = await first.skein(MAIN, 'token', 'create');
+    await Promise.all([second.start(MAIN, '--join', token), witness.start(MAIN, '--join', token, '--witness')]);
+    await eventually('all are registered', 90_000, async () => (await second.status()).registered.length === 3);
+    await first.kill();
+    const api = await second.open();
+    const write = () => api.call('POST', LEASES, { metadata: { generateName: 'lease-' } });
+    await eventually('a Lease is written', 30_000, write);
+    await assert.rejects(api.get(`/api/v1/nodes/${witness.name}`), /not found/);
+    await witness.kill();
+    await eventually('the majority is gone', 30_000, async () => !(await second.status()).majority.held);
+    await assert.rejects(write(), /no majority/);
+  });
+});
