@@ -182,7 +182,10 @@ async function listFigures(parts: Parts, context: Context): Promise<Figure[]> {
   await server.start();
   context.defer(() => server.stop());
   const path = '/api/v1/namespaces/default/pods';
-  const first = await fetchBytes(server.address.port, path);
+  const residentBefore = process.memoryUsage.rss();
+  let resident = residentBefore;
+  const looks = setInterval(() => (resident = Math.max(resident, process.memoryUsage.rss())), 2);
+  const first = await fetchBytes(server.address.port, path).finally(() => clearInterval(looks));
   const again: number[] = [];
   for (let i = 0; i < 5; i++) again.push((await fetchBytes(server.address.port, path)).ms);
   const encodedMiB = heapMiB() - beforeMiB - heldMiB;
@@ -192,6 +195,14 @@ async function listFigures(parts: Parts, context: Context): Promise<Figure[]> {
   return [
     { what: `${what}, first`, unit: 'ms', better: 'lower', skein: round(first.ms), goal, note: size },
     { what: `${what}, again`, unit: 'ms', better: 'lower', skein: round(median(again) ?? 0), goal },
+    {
+      what: `${what}: memory meanwhile (RSS)`,
+      unit: 'MiB',
+      better: 'lower',
+      skein: round((resident - residentBefore) / 2 ** 20),
+      goal: { text: '≤ 60 MiB', atMost: 60, of: 'value' },
+      note: 'more than before, at most; the reader included',
+    },
     {
       what: `memory for ${PODS} pods`,
       unit: 'MiB',

@@ -130,7 +130,7 @@ const FORMS: readonly Form[] = [
   {
     what: `${WATCHERS} watchers over HTTP/2, ${STREAMS} a connection`,
     perConnection: STREAMS,
-    goal: { text: '≤ 50 ms', atMost: 50, of: 'value' },
+    goal: { text: '≤ 25 ms', atMost: 25, of: 'value' },
   },
   { what: `${WATCHERS} watchers over HTTP/1.1, each on its own connection`, perConnection: 1 },
 ];

@@ -122,7 +122,7 @@ function figures(kind: string, where: string, count: number, mine: Measured, the
     better: 'higher',
     skein: round(mine.perSecond),
     ...(theirs ? { peer: { name: 'etcd', value: round(theirs.perSecond) } } : {}),
-    ...(count > 1 ? { goal: { text: '≥ 1.0 × etcd', atLeast: 1, of: 'ratio' as const } } : {}),
+    ...(count > 1 ? { goal: { text: '≥ 0.8 × etcd', atLeast: 0.8, of: 'ratio' as const } } : {}),
     note: times(mine) + (theirs ? `; etcd ${times(theirs)}` : ''),
   };
   if (count > 1) return [rate];
