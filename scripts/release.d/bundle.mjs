@@ -65,6 +65,10 @@ const besides = {
     onResolve({ filter: /^@grpc\/(grpc-js|proto-loader)$/ }, ({ path, kind }) =>
       path.endsWith('proto-loader') || kind !== 'entry-point' ? { path: 'grpc', namespace: 'empty' } : undefined,
     );
+    // Nor does it build images, for which dockerode needs these.
+    onResolve({ filter: /^(protobufjs|tar-fs|@balena\/dockerignore)$/ }, ({ path, importer }) =>
+      importer.includes('/dockerode/') ? { path, namespace: 'empty' } : undefined,
+    );
     // Engines behind SSH are never reached either.
     onResolve({ filter: /^ssh2$/ }, () => ({ path: 'ssh2', namespace: 'empty' }));
     onLoad({ filter: /.*/, namespace: 'empty' }, () => ({ contents: 'module.exports = {}' }));

@@ -5,7 +5,8 @@
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES, type OutgoingHttpHeaders } from 'node:http';
 import { Writable, type Duplex } from 'node:stream';
-import { WebSocketServer, type WebSocket } from 'ws';
+import type { WebSocket } from 'ws';
+import { webSockets } from '../../../base/web-sockets.js';
 import { unauthorized } from '../../../api/errors.js';
 import type { ApiRequest, ApiResponse } from './exchange.js';
 
@@ -92,7 +93,7 @@ export class WebSocketAnswer extends EventEmitter implements ApiResponse {
     this.protocol = protocol;
     const options = { noServer: true, maxPayload: MAX_MESSAGE, handleProtocols: () => protocol ?? false };
     // Refuses by itself what is no proper handshake, and then closes the connection.
-    new WebSocketServer(options).handleUpgrade(request as never, socket, head, (client) => {
+    new (webSockets().WebSocketServer)(options).handleUpgrade(request as never, socket, head, (client) => {
       this.client = client;
       client.on('error', () => client.terminate());
       client.on('message', () => undefined);

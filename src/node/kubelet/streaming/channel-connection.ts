@@ -4,7 +4,8 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { WebSocketServer, type RawData, type WebSocket } from 'ws';
+import type { RawData, WebSocket } from 'ws';
+import { webSockets } from '../../../base/web-sockets.js';
 
 /** Bytes that may wait for the client before whoever sends is asked to wait. */
 const OUTPUT_BUFFER = 256 * 1024;
@@ -102,7 +103,7 @@ export function acceptChannels(
     closeTimeout: FAREWELL_MS,
     handleProtocols: () => chosen?.name ?? false,
   };
-  const server = new WebSocketServer(options);
+  const server = new (webSockets().WebSocketServer)(options);
   server.handleUpgrade(request, socket, head, (client) =>
     onConnection(new ChannelConnection(client, chosen?.name ?? '', chosen?.text ?? false)),
   );

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { createWebSocketStream, WebSocketServer } from 'ws';
+import { webSockets } from '../../../base/web-sockets.js';
 import { errorText } from '../../../base/log.js';
 import { servePortChannels, speaksPortChannels } from './port-forward-channels.js';
 import { askedProtocols, FAREWELL_MS, refuseUpgrade } from './channel-connection.js';
@@ -37,10 +37,10 @@ function serveTunnel(request: IncomingMessage, socket: Duplex, head: Buffer, con
   }
   delete request.headers['sec-websocket-protocol'];
   const options = { noServer: true, closeTimeout: FAREWELL_MS };
-  const server = new WebSocketServer(options);
+  const server = new (webSockets().WebSocketServer)(options);
   server.on('headers', (headers) => headers.push(`Sec-WebSocket-Protocol: ${TUNNEL}`));
   server.handleUpgrade(request, socket, head, (client) => {
-    const tunnel = createWebSocketStream(client);
+    const tunnel = webSockets().createWebSocketStream(client);
     tunnel.on('error', () => client.terminate());
     servePairs(tunnel, connect);
   });
