@@ -45,6 +45,8 @@ export class Stage {
       for (const path of [volumes, join(agent.dataDir, 'volumes')]) await mkdir(path, { recursive: true });
       await must('mount', ['--bind', volumes, join(agent.dataDir, 'volumes')]);
       agent.env['SKEIN_VOLUME_GIGABYTES'] = '1';
+      // Nor a reason to evict pods, as a node rightly does whenever its look at the disk falls into the fault.
+      agent.env['SKEIN_EVICTION_HARD'] = 'memory.available<100Mi';
       agent.env['NODE_OPTIONS'] = `--import=${CLOCK_SHIFT}`;
       agent.env['SKEIN_CHAOS_CLOCK'] = this.clockFile(agent);
       // For `skein chaos`, the user's form.
