@@ -4,7 +4,7 @@
  * | request | answer |
  * |---|---|
  * | `GET /skein/v1/volume-archives/<volume>` | the archive, of one instant where the volume is on btrfs; 409 when another machine has the volume |
- * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume; 409 when that has files already |
+ * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume and on the disk; 409 when that has files already, or this machine has a copy of it |
  */
 import { spawn } from 'node:child_process';
 import type { IncomingMessage, ServerResponse } from 'node:http';
