@@ -15,7 +15,7 @@ import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../base/command.js';
-import { Turns } from '../../../base/turns.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, needsAttachment } from '../../../api/storage/attachments.js';
 import { capacityOf, grantedOf } from '../../../api/storage/claims.js';
@@ -69,7 +69,7 @@ const ATTACH_WAIT_MS = 15_000;
 const ATTACH_LOOK_MS = 250;
 
 export class CsiVolumes {
-  private readonly turns = new Turns();
+  private readonly turns = new KeyedMutex();
 
   constructor(
     private readonly deps: CsiVolumesDeps,

@@ -3,7 +3,7 @@ import { rfc3339Micro, type Cancel, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { Turns } from '../../../base/turns.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';
@@ -78,7 +78,7 @@ export class WriteLeases implements Service {
   private readonly held = new Map<string, Held>();
   private readonly seen = new Map<string, { readonly revision: string; readonly atMs: number }>();
   private readonly cancels: Cancel[] = [];
-  private readonly turns = new Turns();
+  private readonly turns = new KeyedMutex();
   private granted = 0;
   private changed = deferred();
 

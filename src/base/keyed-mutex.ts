@@ -1,5 +1,5 @@
 /** Work on one thing is done one after the other, in the order of asking; a failure is that of its own turn alone. */
-export class Turns {
+export class KeyedMutex {
   private readonly last = new Map<string, Promise<unknown>>();
 
   async take<T>(key: string, work: () => Promise<T>): Promise<T> {
