@@ -93,7 +93,14 @@ export async function sendTo(
   content: Readable,
   signal?: AbortSignal,
 ): Promise<number> {
-  const asked = request(node, 'PUT', `${PATH}${volume}/${numberText(number)}`, signal);
+  let asked: ClientRequest;
+  try {
+    asked = request(node, 'PUT', `${PATH}${volume}/${numberText(number)}`, signal);
+  } catch (error) {
+    // `btrfs send` would wait for ever, and its snapshot could not be deleted.
+    content.destroy();
+    throw error;
+  }
   const answered = responseOf(asked);
   let bytes = 0;
   content.on('data', (chunk: Buffer) => (bytes += chunk.length));
