@@ -191,6 +191,20 @@ export class WriteLeases implements Service {
   surpass(volume: string, term: number): void {
     const held = this.held.get(volume);
     if (held) held.term = Math.max(held.term ?? 0, term + 1);
+    else
+      this.turns
+        .take(volume, () => this.takeBack(volume, term))
+        .catch((error: unknown) => {
+          this.deps.log.warn('a volume was not taken back for a later term', { volume, error: errorText(error) });
+        });
+  }
+
+  /** Only a holder can give what a volume has a higher number. Does nothing when another has taken it meanwhile. */
+  private async takeBack(volume: string, term: number): Promise<void> {
+    const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    if (!lease || !this.returned().has(volume) || !(await this.deps.local(volume)).hasVolume) return;
+    const leaseTransitions = Math.max(lease.spec?.leaseTransitions ?? 0, term);
+    await this.write(volume, { ...lease, spec: { ...lease.spec, leaseTransitions } }, finalSnapshotOf(lease));
   }
 
   /** Whether this node has the newest data of the volume. */
@@ -221,6 +235,8 @@ export class WriteLeases implements Service {
   release(volume: string, final: SnapshotNumber | undefined, grants = this.granted): Promise<void> {
     return this.turns.take(volume, async () => {
       const held = this.held.get(volume);
+      // A machine has other data under a number that is as high.
+      if (final && final.term < (held?.term ?? 0)) return;
       if (held && (held.grant ?? 0) <= grants) await this.giveBack(volume, held, final);
     });
   }

@@ -81,6 +81,25 @@ describe('the right to write to a volume', () => {
     assert.equal(a.holding().get('v'), 6);
   });
 
+  it('is not given back with a snapshot that an older one would pass for', async () => {
+    a.surpass('v', 5);
+    await a.release('v', COPY);
+    assert.equal(holder(), 'a');
+  });
+
+  it('is taken back for a later term, unless another machine has it by then', async () => {
+    await a.release('v', COPY);
+    await pass(0);
+    a.surpass('v', 5);
+    await pass(0);
+    assert.equal(a.holding().get('v'), 6);
+    await a.release('v', undefined);
+    await b.acquire('v');
+    a.surpass('v', 7);
+    await pass(RENEW_MS);
+    assert.equal(holder(), 'b');
+  });
+
   it('goes to an outdated copy only when the Node of the lost holder is deleted', async () => {
     a.demand('v', { term: 2, count: 0 });
     await firstIsLost();
