@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, statfs, symlink, truncate, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { constants, tmpdir } from 'node:os';
@@ -156,6 +156,27 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await sent;
     assert.deepEqual(await readdir(join(pool.mount, 'copies')), []);
     await writeFile(await rowsOf(pool, 'other'), ROWS, { flush: true });
+  });
+
+  it('have copies that share the room when they arrive at once', async () => {
+    const source = await withRows(Buffer.alloc(20 * MIB, 1));
+    await source.take('data', FIRST, 'twin');
+    const { pool } = await machine();
+    const there = await snapshotsOf(pool);
+    // Beside the tenth that is spared, there is room for one and a half.
+    const room = async () => {
+      execFileSync('sync', ['-f', pool.mount]);
+      const { bavail, blocks, bsize } = await statfs(pool.mount);
+      return Math.floor((bavail - blocks / 10) * bsize);
+    };
+    execFileSync('fallocate', ['-l', String((await room()) - 30 * MIB), join(pool.mount, 'ballast')]);
+    assert.ok((await room()) > 25 * MIB, 'one alone would not fit');
+    const streamOf = async (name: string) =>
+      Readable.from(await (await source.send(name, FIRST, undefined, signal)).toArray());
+    const [data, twin] = [await streamOf('data'), await streamOf('twin')];
+    const both = [there.receive('data', FIRST, data), there.receive('twin', FIRST, twin)];
+    await Promise.allSettled(both);
+    await assert.rejects(Promise.all(both), { code: 'ERR_POOL_FULL' });
   });
 
   it('go with a data directory on btrfs, but not while they are mounted in one', async () => {
