@@ -33,7 +33,7 @@ export interface VolumeArchivesDeps {
   readonly volumes: Lister<PersistentVolume>;
   /** The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where there are no snapshots. */
   readonly frozen: <T>(volume: string, path: string, use: (path: string) => Promise<T>) => Promise<T>;
-  /** Whether this machine has a copy of another's volume, from which pods can go on. */
+  /** Whether this machine has only a copy of the volume, from which pods can go on. */
   readonly isCopy: (volume: string) => Promise<boolean>;
   /** The volume has got its files out of an archive. */
   readonly loaded: (volume: string) => Promise<void>;

@@ -32,6 +32,11 @@ export class CopyBook {
     return this.copies.get(node)?.number;
   }
 
+  /** Whether the last copy that ended there did arrive, however late. */
+  follows(node: string): boolean {
+    return this.copies.has(node) && !this.failing.has(node);
+  }
+
   refusals(nowMs: number): Refusals {
     const lasting = [...this.failing].filter(([, { sinceMs }]) => nowMs - sinceMs >= REPLACE_MS);
     return { all: [...this.failing.keys()], lasting: lasting.map(([node]) => node) };

@@ -20,6 +20,16 @@ export interface CopySenderDeps {
   readonly request: NodeRequest;
 }
 
+interface Shipment {
+  readonly volume: string;
+  readonly number: SnapshotNumber;
+  /** It was taken just now: what another machine has under its number is something else. */
+  readonly isNew: boolean;
+  /** Whether a machine is ready for another snapshot: it does not wait for this one to arrive anywhere. */
+  readonly isAnyWaiting: () => boolean;
+  readonly onArrived?: () => void;
+}
+
 interface Sending {
   readonly volume: string;
   readonly number: SnapshotNumber;
@@ -66,8 +76,7 @@ export class CopySender {
 
   /** Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the book, also a later one. */
   async send(
-    volume: string,
-    number: SnapshotNumber,
+    { volume, number, isNew, isAnyWaiting, onArrived }: Shipment,
     targets: readonly string[],
     book: CopyBook,
   ): Promise<{ readonly reached: readonly string[]; readonly bytes: number }> {
@@ -78,8 +87,9 @@ export class CopySender {
       const sending = { volume, number, target, abort: new AbortController() };
       this.sending.add(sending);
       try {
-        sent.set(target, await this.sendOne(sending));
+        sent.set(target, await this.sendOne(sending, isNew));
         book.arrived(target, number, clock.monotonicMs());
+        onArrived?.();
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
       } catch (error) {
         book.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
@@ -88,7 +98,10 @@ export class CopySender {
         this.sending.delete(sending);
       }
     });
-    await Promise.race([Promise.all(all), enough.promise]);
+    const cancel = clock.interval(OTHERS_MS, () => {
+      if (sent.size === 0 && isAnyWaiting()) enough.resolve();
+    });
+    await Promise.race([Promise.all(all), enough.promise]).finally(cancel);
     return { reached: [...sent.keys()], bytes: Math.max(0, ...sent.values()) };
   }
 
@@ -96,17 +109,17 @@ export class CopySender {
     return [...this.sending].filter((one) => one.volume === volume);
   }
 
-  private async sendOne(sending: Sending): Promise<number> {
+  private async sendOne(sending: Sending, isNew: boolean): Promise<number> {
     const { request, log, leases } = this.deps;
     const { volume, number, target, abort } = sending;
     const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(SEND_TIMEOUT_MS)]);
     const snapshots = await this.deps.snapshots();
     const there = await listAt(request, target, volume, signal);
     const newest = newestOf(there);
-    if (newest && compareNumbers(newest, number) === 0) return 0;
-    if (newest && compareNumbers(newest, number) > 0) {
+    if (newest && compareNumbers(newest, number) === 0 && !isNew) return 0;
+    if (newest && compareNumbers(newest, number) >= 0) {
       leases.surpass(volume, newest.term);
-      throw new Error('it has a snapshot with a higher number');
+      throw new Error('it has a snapshot with this number or a higher one');
     }
     sending.base = commonNumber(await snapshots.list(volume), there);
     const send = async (from: SnapshotNumber | undefined) =>

@@ -119,6 +119,7 @@ export class ReplicatedVolumes implements Receiver {
         ...deps,
         leases: this.leases,
         snapshots: () => this.snapshots(),
+        isHere: async (volume) => (await pool.find(volume)) !== undefined,
         used: async () => new Set((await volumeUsers(dataDir)).keys()),
         onLag: (volume, behindMs) => this.tell(volume, behindMs),
       },
@@ -138,6 +139,8 @@ export class ReplicatedVolumes implements Receiver {
   }
 
   async receive(...[volume, number, content]: Parameters<Receiver['receive']>): Promise<void> {
+    // Until then no volume seems to be this machine's.
+    await this.informer.synced;
     const lease = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
     if (this.leases.isMine(volume)) throw new Refused(`node ${this.node} has the volume itself`);
     const newest = newestOf(await this.list(volume));
@@ -191,7 +194,11 @@ export class ReplicatedVolumes implements Receiver {
 
   /** See `VolumeArchivesDeps`. */
   async isCopy(volume: string): Promise<boolean> {
-    return (await this.othersLease(volume)) !== undefined && (await this.list(volume)).length > 0;
+    if (await this.has(volume)) return false;
+    // Whoever it names: a Lease out of a backup may name a machine that has had only copies since.
+    return (
+      this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume)) !== undefined && (await this.list(volume)).length > 0
+    );
   }
 
   /** See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes and sends a new one. */

@@ -1,7 +1,7 @@
 /**
  * Keeps the copies of the volumes that this node writes to: every `syncSeconds` a snapshot, sent as its difference from the newest one that the
  * other machine has; where nothing was written since, that one is as good as new. A machine that is gone for {@link REPLACE_MS} has its copy made anew elsewhere. When no pod here uses a volume any more, a last
- * snapshot is sent and the volume given back, so that the pod finds everything wherever it goes. A machine that was away then gets it when it is back.
+ * snapshot is sent and the volume given back, so that the pod finds everything wherever it goes. Machines that were away or slower get it afterwards.
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -25,6 +25,8 @@ export interface ReplicatorDeps extends CopySenderDeps {
   readonly metrics: Metrics;
   readonly volumes: Lister<PersistentVolume>;
   readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release' | 'grants' | 'demand' | 'surpass'>;
+  /** Whether the volume itself is on this machine, not only snapshots of it. */
+  readonly isHere: (volume: string) => Promise<boolean>;
   /** Volumes that pods on this machine use. */
   readonly used: () => Promise<ReadonlySet<string>>;
   /** Told again and again how far behind the copies may be, in milliseconds; undefined while there is none. */
@@ -66,6 +68,8 @@ const QUIET_MS = 60_000;
 const TICK_MS = 500;
 /** After a copy that reached nobody. */
 const RETRY_MS = 1_000;
+/** After a last copy that did not arrive, whatever `syncSeconds` is: a pod may wait for it. */
+const REDELIVER_MS = 5_000;
 
 export class Replicator implements Service {
   readonly name = 'volumes/replicator';
@@ -167,16 +171,18 @@ export class Replicator implements Service {
     try {
       const plan = this.plan(volume, book);
       const having = () => plan.targets.filter((target) => book.newestAt(target));
-      const missing = this.sender.free(name, plan.targets, book).filter((target) => !book.newestAt(target));
-      const { reached } = await this.sender.send(name, number, missing, book);
-      if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + settingsOf(volume).syncMs;
+      const waiting = () => this.free(volume, book).filter((target) => !book.newestAt(target));
+      const missing = waiting();
+      const shipment = { volume: name, number, isNew: false, isAnyWaiting: () => waiting().length > 0 };
+      const { reached } = await this.sender.send(shipment, missing, book);
+      if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
       const isNews = missing.length > 0 || having().length !== delivery.noted;
       if (!isNews || !this.deps.leases.returned().has(name)) return;
       const { length } = having();
       await this.noteHomes(volume, lastCopiesAfter(plan, having()), having());
       delivery.noted = length;
     } catch (error) {
-      delivery.nextMs = clock.monotonicMs() + settingsOf(volume).syncMs;
+      delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
       log.warn('the last copy of a volume was not sent', { volume: name, error: errorText(error) });
     }
   }
@@ -233,10 +239,10 @@ export class Replicator implements Service {
     try {
       if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
       const plan = this.plan(volume, book);
-      const targets = this.sender.free(name, plan.targets, book);
-      // Who is away, or has no copy yet, gets the last one later.
+      // One of these must have the last copy. Who is slower, away, or has no copy yet, gets it later.
       const awaited = plan.targets.filter((target) => plan.kept.includes(target));
-      if (leaving ? !awaited.every((target) => targets.includes(target)) : targets.length === 0) {
+      const targets = this.sender.free(name, leaving ? awaited : plan.targets, book);
+      if (targets.length === 0 && (!leaving || awaited.length > 0)) {
         // The first machine that is back gets its copy at once.
         if (copies > 0) state.nextMs = began;
         return;
@@ -245,16 +251,24 @@ export class Replicator implements Service {
       const { quiet } = state;
       if (!leaving && quiet && (await this.isUpToDate(snapshots, name, plan.targets, quiet, began))) {
         for (const target of quiet.targets) book.arrived(target, quiet.number, began);
-        state.copied = { takenMs: began, tookMs: clock.monotonicMs() - began };
-        return;
+        return this.noteCopy(state, began);
       }
       const present = await snapshots.list(name);
       const newest = newestOf(present);
+      if (newest && !(await this.deps.isHere(name))) {
+        // The Lease is out of a backup, or the pod went before the volume was made from the copy.
+        if (leaving) await this.deps.leases.release(name, newest, leaving.grants);
+        return;
+      }
       if (newest && newest.term > term) return this.deps.leases.surpass(name, newest.term);
       const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
       await snapshots.take(name, number);
-      const { reached, bytes } = await this.sender.send(name, number, targets, book);
-      const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, reached);
+      const isAnyWaiting = () => !leaving && this.free(volume, book).length > 0;
+      const onArrived = () => this.noteCopy(state, began);
+      const shipment = { volume: name, number, isNew: true, isAnyWaiting, onArrived };
+      const { reached, bytes } = await this.sender.send(shipment, targets, book);
+      const following = plan.targets.filter((target) => book.follows(target));
+      const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, following);
       // Without what a machine has, it would need all of the volume again.
       const bases = [
         ...others.map((other) => book.newestAt(other) ?? oldestOf(present)),
@@ -263,14 +277,24 @@ export class Replicator implements Service {
       await snapshots.prune(name, [...bases.filter((base) => base !== undefined), ...this.sender.inUse(name)]);
       const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
       state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
-      if (reached.length > 0) state.copied = { takenMs: began, tookMs: clock.monotonicMs() - began };
-      else state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
-      await this.noteHomes(volume, others, reached);
-      if (leaving && awaited.every((target) => reached.includes(target)))
+      if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
+      // Where the copies are is for the next holder to say.
+      if (!this.deps.leases.holding().has(name)) return;
+      await this.noteHomes(volume, others, leaving || reached.length > 0 ? reached : following);
+      if (leaving && (reached.length > 0 || awaited.length === 0))
         await this.deps.leases.release(name, number, leaving.grants);
     } catch (error) {
       log.warn('a volume was not copied', { volume: name, error: errorText(error) });
     }
+  }
+
+  private noteCopy(state: Progress, takenMs: number): void {
+    if (state.copied && state.copied.takenMs >= takenMs) return;
+    state.copied = { takenMs, tookMs: this.deps.clock.monotonicMs() - takenMs };
+  }
+
+  private free(volume: PersistentVolume, book: CopyBook): string[] {
+    return this.sender.free(volume.metadata.name ?? '', this.plan(volume, book).targets, book);
   }
 
   private async isUpToDate(

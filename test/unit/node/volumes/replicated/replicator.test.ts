@@ -8,7 +8,7 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { noMetrics } from '../../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { PERSISTENTVOLUMES } from '../../../../../src/api/resource.js';
-import { annotationOf, BEHIND, homesOf, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import { annotationOf, BEHIND, COPIES, homesOf, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../../../src/api/types/core-v1.js';
 import { PoolError } from '../../../../../src/node/volumes/pool/volume-pool.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
@@ -32,8 +32,11 @@ describe('copies of volumes', () => {
   let isWritten: boolean;
   let term: number;
   let taken: SnapshotNumber[];
-  /** Further machines, which never answer. */
+  /** Further machines, which take so long over each copy. */
   let slow: Node[];
+  let slowMs: number;
+  let isLost: boolean;
+  let behindMs: number | undefined;
   let client: MemoryClient;
   let least: SnapshotNumber | undefined;
   let spared: readonly SnapshotNumber[] | undefined;
@@ -68,7 +71,11 @@ describe('copies of volumes', () => {
       },
       silentLogger,
     );
-    server = createServer(transfers).listen(0, '127.0.0.1');
+    server = createServer((request, response) => {
+      if (transfers(request, response)) return;
+      if (request.method === 'GET') response.end('[]');
+      else clock.timer(slowMs, () => response.end());
+    }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
     least = undefined;
@@ -78,6 +85,7 @@ describe('copies of volumes', () => {
       spec: { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v', volumeAttributes: { copies: '1', syncSeconds: '5' } } },
     });
     [term, taken, slow] = [1, [], []];
+    [slowMs, isLost, behindMs] = [3_600_000, false, undefined];
     const snapshots: Partial<Snapshots> = {
       list: () => Promise.resolve([...taken]),
       take: (_, number) => Promise.resolve(void taken.push(number)),
@@ -98,18 +106,19 @@ describe('copies of volumes', () => {
           grants: 0,
           surpass: (_, other) => (term = other + 1),
           demand: (_, number) => (least = number),
-          holding: () => new Map(returned ? [] : [['v', term]]),
+          holding: () => new Map(returned || isLost ? [] : [['v', term]]),
           returned: () => new Map(returned ? [['v', returned]] : []),
           release: (_, final) => Promise.resolve(void (returned = final)),
         },
         snapshots: () => Promise.resolve(snapshots as Snapshots),
         request: (to, method, path, signal) => {
-          if (to !== 'b') return request({ port, method, path: '/unanswered', ...(signal ? { signal } : {}) });
+          if (to !== 'b') return request({ port, method, path: '/slow', ...(signal ? { signal } : {}) });
           asked += 1;
           return request({ port, method, path, ...(signal ? { signal } : {}) }).once('close', () => (asked -= 1));
         },
+        isHere: () => Promise.resolve(true),
         used: () => Promise.resolve(new Set(isUsed ? ['v'] : [])),
-        onLag: () => Promise.resolve(),
+        onLag: (_, ms) => Promise.resolve(void (behindMs = ms)),
       },
       'a',
     );
@@ -129,6 +138,16 @@ describe('copies of volumes', () => {
       for (let idle = 0; idle < 20; idle = asked > 0 && !isCutOff ? 0 : idle + 1) await turn();
     }
   }
+
+  async function withSlowMachine(homes: string): Promise<void> {
+    await client.patch(PERSISTENTVOLUMES, '', 'v', 'merge', {
+      metadata: { annotations: { [COPIES]: homes } },
+      spec: { csi: { volumeAttributes: { copies: '2' } } },
+    });
+    other = node('True');
+    slow = [{ ...other, metadata: { name: 'c' } }];
+  }
+  const notes = () => client.all<PersistentVolume>(PERSISTENTVOLUMES)[0]?.metadata.annotations;
 
   it('are sent when there is a machine for them, and then every few seconds', async () => {
     await pass(7_000);
@@ -195,15 +214,74 @@ describe('copies of volumes', () => {
   });
 
   it('go on to one machine while another takes long over its first', async () => {
-    await client.patch(PERSISTENTVOLUMES, '', 'v', 'merge', { spec: { csi: { volumeAttributes: { copies: '2' } } } });
-    other = node('True');
-    slow = [{ ...other, metadata: { name: 'c' } }];
+    await withSlowMachine('a');
     await pass(12_000);
     assert.deepEqual(arrived, [1, 2, 3]);
     assert.deepEqual(
       spared?.map(({ count }) => count),
       [3, 1],
     );
+  });
+
+  it('go on to a machine that is back while another takes long', async () => {
+    await withSlowMachine('a,b');
+    other = node('Unknown');
+    await pass(3_000);
+    other = node('True');
+    await pass(5_000);
+    assert.deepEqual(arrived, [2]);
+  });
+
+  it('count at a machine that is always the slower one, and at that alone when the other takes none', async () => {
+    await withSlowMachine('a');
+    slowMs = 3_000;
+    await pass(10_000);
+    assert.deepEqual(notes(), { [COPIES]: 'a,b,c', [BEHIND]: 'c' });
+    receive = () => Promise.reject(new Error('the disk fails'));
+    await pass(20_000);
+    assert.deepEqual(notes(), { [COPIES]: 'a,b,c', [BEHIND]: 'b' });
+    assert.ok(behindMs !== undefined && behindMs < 12_000, String(behindMs));
+  });
+
+  it('let a volume move once one machine has everything; a slower one gets it afterwards', async () => {
+    await withSlowMachine('a,b,c');
+    slowMs = 6_000;
+    await pass(3_000);
+    isUsed = false;
+    await pass(1_500);
+    assert.deepEqual([returned, arrived, notes()?.[BEHIND]], [{ term: 1, count: 2 }, [1, 2], 'c']);
+    await pass(15_000);
+    assert.deepEqual(notes(), { [COPIES]: 'a,b,c' });
+  });
+
+  it('are not marked by a machine that lost the volume while it sent one', async () => {
+    other = node('True');
+    await pass(1_000);
+    receive = () => {
+      isLost = true;
+      return Promise.reject(new Error('node b has the volume itself'));
+    };
+    await pass(6_000);
+    assert.deepEqual(notes(), { [COPIES]: 'a,b' });
+  });
+
+  it('are tried again soon for a volume that was given back, however rare they are otherwise', async () => {
+    const spec = { csi: { volumeAttributes: { syncSeconds: '3600' } } };
+    await client.patch(PERSISTENTVOLUMES, '', 'v', 'merge', { spec });
+    returned = { term: 1, count: 1 };
+    other = node('True');
+    receive = () => Promise.reject(new Error('the agent starts again'));
+    await pass(1_000);
+    receive = () => Promise.resolve();
+    await pass(6_000);
+    assert.deepEqual(arrived, [1]);
+  });
+
+  it('are not mistaken for one of the same number from before a restore', async () => {
+    arrived.push(1);
+    other = node('True');
+    await pass(3_000);
+    assert.deepEqual([taken.at(-1), arrived], [{ term: 2, count: 1 }, [1, 1]]);
   });
 
   it('leave a machine without room alone for a while', async () => {
