@@ -2,6 +2,7 @@
  * Makes the claims of generic ephemeral volumes: `<pod>-<volume>`, owned by the pod, so that it goes with it. A claim of that name that is
  * somebody else's is left alone, and said on the pod.
  */
+import { errorText } from '../../../base/log.js';
 import { isAlreadyExists } from '../../../api/errors.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PODS } from '../../../api/resource.js';
@@ -19,7 +20,7 @@ export function ephemeralVolumeController(deps: SharedDeps): Controller {
   const controller = new Controller(deps, { name: 'ephemeral-volume', waitFor: [pods, claims], reconcile });
   pods.addHandler({
     onUpsert: (pod, previous) => {
-      if (!previous && ephemeralOf(pod).length > 0) controller.queue.add(keyOf(pod));
+      if (previous?.metadata.uid !== pod.metadata.uid && ephemeralOf(pod).length > 0) controller.queue.add(keyOf(pod));
     },
   });
   claims.addHandler({
@@ -33,7 +34,15 @@ export function ephemeralVolumeController(deps: SharedDeps): Controller {
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
     if (!pod || pod.metadata.deletionTimestamp) return;
-    for (const volume of ephemeralOf(pod)) await ensure(pod, volume);
+    for (const volume of ephemeralOf(pod)) {
+      try {
+        await ensure(pod, volume);
+      } catch (error) {
+        const text = `ephemeral volume ${volume.name}: ${errorText(error)}`;
+        events.event({ apiVersion: 'v1', kind: 'Pod', ...pod }, 'Warning', 'FailedBinding', text);
+        throw error;
+      }
+    }
   }
 
   async function ensure(pod: Pod, volume: Volume): Promise<void> {
@@ -60,10 +69,7 @@ export function ephemeralVolumeController(deps: SharedDeps): Controller {
         spec: template.spec,
       });
     } catch (error) {
-      if (isAlreadyExists(error)) return;
-      const text = `ephemeral volume controller failed to create claim ${name}: ${error instanceof Error ? error.message : String(error)}`;
-      events.event({ apiVersion: 'v1', kind: 'Pod', ...pod }, 'Warning', 'FailedCreate', text);
-      throw error;
+      if (!isAlreadyExists(error)) throw error;
     }
   }
   return controller;
