@@ -1,5 +1,6 @@
 /** NFS exports, mounted for each pod below its own directory. */
 import { mkdir, readFile } from 'node:fs/promises';
+import { isIPv6 } from 'node:net';
 import { runOrThrow, type Command } from '../../../base/command.js';
 import type { NFSVolumeSource } from '../../../api/types/core-v1.js';
 import { VolumeError } from '../payloads.js';
@@ -17,7 +18,8 @@ export async function mountNfs(
   if (mounts.split('\n').some((line) => line.split(' ')[1] === target.replaceAll(' ', '\\040'))) return target;
   await mkdir(target, { recursive: true });
   const options = [...mountOptions, ...(readOnly ? ['ro'] : [])];
-  const args = ['-t', 'nfs', ...(options.length > 0 ? ['-o', options.join(',')] : []), `${server}:${path}`, target];
+  const host = isIPv6(server) ? `[${server}]` : server;
+  const args = ['-t', 'nfs', ...(options.length > 0 ? ['-o', options.join(',')] : []), `${host}:${path}`, target];
   try {
     await runOrThrow(command, 'mount', args, { timeoutMs: TIMEOUT_MS });
   } catch (error) {

@@ -1,0 +1,100 @@
+/** PersistentVolumes that users make, from the pod's claim to a path on this machine. Of NFS only the command is seen. */
+import assert from 'node:assert/strict';
+import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemCommand, type Command } from '../../../src/base/command.js';
+import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import { ANNOTATION } from '../../../src/api/storage/claims.js';
+import type { PersistentVolumeSpec } from '../../../src/api/types/core-v1.js';
+import { ClaimVolumes } from '../../../src/node/volumes/claims/claim-volumes.js';
+import { hostPath } from '../../../src/node/volumes/host-path.js';
+import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { claim, podWith, refersTo } from '../../unit/api/storage/objects.js';
+import { harness } from '../../unit/control/controllers/harness.js';
+import { withDevice } from './loop-device.js';
+
+const GROUP = 4711;
+
+(process.getuid?.() === 0 ? describe : describe.skip)('a PersistentVolume of a user (needs root)', () => {
+  let directory: string;
+  let path: string;
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'skein-claims-'));
+    path = join(directory, 'data');
+  });
+  afterEach(async () => {
+    await unmountBelow(directory);
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  function mount(spec: PersistentVolumeSpec, { readOnly = false, command = systemCommand } = {}) {
+    const { client } = harness();
+    const { metadata } = client.seed(
+      PERSISTENTVOLUMECLAIMS,
+      claim('data', '1Gi', { volumeName: 'pv' }, { [ANNOTATION.bindCompleted]: 'yes' }),
+    );
+    client.seed(PERSISTENTVOLUMES, { metadata: { name: 'pv' }, spec: { ...refersTo('data', metadata.uid), ...spec } });
+    const unasked = () => assert.fail('nobody asks');
+    const volumes = new ClaimVolumes({
+      client,
+      command,
+      hostPath,
+      pool: { find: unasked },
+      acquire: unasked,
+      endedAtMs: unasked,
+    });
+    const pod = { ...podWith('pod'), spec: { containers: [], securityContext: { fsGroup: GROUP } } };
+    return volumes.mount(pod, { name: 'data', persistentVolumeClaim: { claimName: 'data', readOnly } }, directory);
+  }
+
+  it('of a hostPath is checked or made as its type says, and keeps its group', async () => {
+    await assert.rejects(mount({ hostPath: { path, type: 'Directory' } }), /is not a directory/);
+    assert.deepEqual(await mount({ hostPath: { path, type: 'DirectoryOrCreate' } }), { path, readOnly: false });
+    assert.notEqual((await stat(path)).gid, GROUP);
+  });
+
+  it('that is local must be there, and goes to the group of a pod that may write', async () => {
+    await assert.rejects(mount({ local: { path } }), /is not a directory/);
+    await mkdir(path);
+    await writeFile(join(path, 'rows'), '');
+    assert.deepEqual(await mount({ local: { path } }, { readOnly: true }), { path, readOnly: true });
+    assert.notEqual((await stat(join(path, 'rows'))).gid, GROUP);
+    await mount({ local: { path } });
+    assert.equal((await stat(join(path, 'rows'))).gid, GROUP);
+  });
+
+  it('with volumeMode Block is a local device and nothing else', function () {
+    return withDevice(this, directory, async (device) => {
+      assert.equal((await mount({ volumeMode: 'Block', local: { path: device } })).path, device);
+      await assert.rejects(mount({ volumeMode: 'Block', local: { path: directory } }), /is not a block device/);
+      await assert.rejects(mount({ volumeMode: 'Block', hostPath: { path: device } }), /is no block device/);
+    });
+  });
+
+  it('is not given for a claim that it is not bound to', async () => {
+    await assert.rejects(mount({ hostPath: { path }, ...refersTo('other') }), /is bound to another claim/);
+  });
+
+  for (const [server, source] of [
+    ['nas.example', 'nas.example:/export'],
+    ['2001:db8::1', '[2001:db8::1]:/export'],
+  ] as const) {
+    it(`of NFS at ${server} is mounted once, with its options, or says why not`, async () => {
+      const spec = { nfs: { server, path: '/export', readOnly: true }, mountOptions: ['hard'] };
+      const refusing: Command = { run: async () => ({ code: 32, stdout: '', stderr: 'access denied' }) };
+      await assert.rejects(mount(spec, { command: refusing }), /mount failed: .*access denied/);
+      const target = join(directory, 'mount');
+      const run: string[] = [];
+      const command: Command = {
+        run(program, args) {
+          run.push([program, ...args].join(' '));
+          return systemCommand.run('mount', ['-t', 'tmpfs', 'none', target]);
+        },
+      };
+      await mount(spec, { command });
+      assert.equal((await mount(spec, { command })).path, target);
+      assert.deepEqual(run, [`mount -t nfs -o hard,ro ${source} ${target}`]);
+    });
+  }
+});
