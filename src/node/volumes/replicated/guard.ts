@@ -13,6 +13,7 @@ import { spawn } from 'node:child_process';
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../base/command.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { mountPoints } from '../mounts.js';
 import { checkVolumeName, refusesWrites } from '../pool/volume-pool.js';
 
@@ -84,6 +85,8 @@ find . -name '*.ended' -mmin +60 -exec rm -f {} +
 
 export class Guard {
   private readonly directory: string;
+  /** Taking, renewing and giving back may overlap, and have one file. */
+  private readonly turns = new KeyedMutex();
   private startedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -103,21 +106,30 @@ export class Guard {
   /** Whoever writes to the volume is killed in `ms`, unless this is called again. */
   async hold(volume: string, ms: number): Promise<void> {
     checkVolumeName(volume);
-    const writers = await this.deps.writersOf(volume);
-    if (writers === undefined) return;
-    await mkdir(this.directory, { recursive: true, mode: 0o700 });
-    const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
-    const file = join(this.directory, `${volume}.hold`);
-    const subvolume = await this.deps.subvolumeOf(volume);
-    await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
-    await rename(`${file}.new`, file);
+    const untilMs = this.deps.monotonicMs() + ms;
+    const noted = await this.turns.take(volume, () => this.noteDeadline(volume, untilMs));
+    if (!noted) return;
+    const { writers, subvolume } = noted;
     this.start();
     if (subvolume === undefined) await this.thaw(volume, writers);
     else if (await refusesWrites(subvolume)) await this.freeze(subvolume, false);
   }
 
+  private async noteDeadline(volume: string, untilMs: number) {
+    const writers = await this.deps.writersOf(volume);
+    if (writers === undefined) return undefined;
+    await mkdir(this.directory, { recursive: true, mode: 0o700 });
+    const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
+    const ms = untilMs - this.deps.monotonicMs();
+    const file = join(this.directory, `${volume}.hold`);
+    const subvolume = await this.deps.subvolumeOf(volume);
+    await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
+    await rename(`${file}.new`, file);
+    return { writers, subvolume };
+  }
+
   async release(volume: string): Promise<void> {
-    await rm(join(this.directory, `${volume}.hold`), { force: true });
+    await this.turns.take(volume, () => rm(join(this.directory, `${volume}.hold`), { force: true }));
     await rm(this.frozenFile(volume), { force: true });
     await rm(this.endedFile(volume), { force: true });
   }
