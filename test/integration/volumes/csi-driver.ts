@@ -1,8 +1,9 @@
 /**
  * A small CSI driver for tests: a volume is a directory of `storage`, shown by bind mounts, as a driver for a network file system does it. It
- * registers as node-driver-registrar has it, and remembers what it was asked. `fail` makes it fail as real ones do.
+ * registers as node-driver-registrar has it, and remembers what it was asked. `fail` makes it fail as real ones do. A block volume is
+ * a link in `storage` to a device.
  */
-import { mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execFile } from 'node:child_process';
@@ -34,6 +35,8 @@ type Method = keyof typeof METHODS;
 type Request = Readonly<Record<string, unknown>>;
 type Answer = (request: Request) => object | Promise<object>;
 
+const isBlock = (capability: unknown) => Boolean((capability as { block?: object }).block);
+
 export class TestDriver {
   readonly calls: { readonly method: Method; readonly request: Request }[] = [];
   /** Called before anything is done; what it throws is the answer. */
@@ -56,10 +59,14 @@ export class TestDriver {
         ...(topology ? { accessibleTopology: { segments: topology } } : {}),
       }),
       capabilities: () => ({ capabilities: [1, 2, 3].map((mode) => ({ rpc: { mode } })) }),
-      stage: ({ volumeId, stagingTargetPath }) => this.bind(this.place(volumeId), String(stagingTargetPath)),
+      stage: ({ volumeId, stagingTargetPath, volumeCapability }) =>
+        isBlock(volumeCapability) ? {} : this.bind(this.place(volumeId), String(stagingTargetPath)),
       unstage: ({ stagingTargetPath }) => this.unbind(String(stagingTargetPath)),
-      publish: ({ volumeId, stagingTargetPath, targetPath }) =>
-        this.bind((stagingTargetPath as string) || this.place(volumeId), String(targetPath)),
+      publish: ({ volumeId, stagingTargetPath, targetPath, volumeCapability }) =>
+        this.bind(
+          (!isBlock(volumeCapability) && (stagingTargetPath as string)) || this.place(volumeId),
+          String(targetPath),
+        ),
       unpublish: async ({ targetPath }) => {
         await this.unbind(String(targetPath));
         await rm(String(targetPath), { recursive: true, force: true });
@@ -85,12 +92,13 @@ export class TestDriver {
 
   private place(volumeId: unknown): string {
     const path = join(this.options.storage, String(volumeId));
-    mkdirSync(path, { recursive: true });
+    if (!existsSync(path)) mkdirSync(path, { recursive: true });
     return path;
   }
 
   private async bind(from: string, to: string): Promise<object> {
-    mkdirSync(to, { recursive: true });
+    if (statSync(from).isDirectory()) mkdirSync(to, { recursive: true });
+    else if (!existsSync(to)) writeFileSync(to, '');
     const { stdout } = await run('cat', ['/proc/self/mounts']);
     if (!stdout.includes(` ${to} `)) await run('mount', ['--bind', from, to]);
     return {};

@@ -1,16 +1,23 @@
 /** A CSI driver on this machine, from its registration to the pod's directory and back, also when everybody is killed in between. Needs root. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { systemCommand } from '../../../src/base/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { CSIDRIVERS, CSINODES, NODES, SECRETS, VOLUMEATTACHMENTS } from '../../../src/api/resource.js';
+import {
+  CSIDRIVERS,
+  CSINODES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  SECRETS,
+  VOLUMEATTACHMENTS,
+} from '../../../src/api/resource.js';
 import { attachmentName } from '../../../src/api/storage/attachments.js';
-import type { Node, PersistentVolume, Pod, Secret } from '../../../src/api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret } from '../../../src/api/types/core-v1.js';
 import type { CSIDriver, CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
 import { CsiPaths } from '../../../src/node/volumes/csi/csi-paths.js';
 import { CsiVolumes } from '../../../src/node/volumes/csi/csi-volumes.js';
@@ -19,7 +26,10 @@ import { publishDrivers } from '../../../src/node/volumes/csi/node-object.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { objectSource } from '../../../src/node/volumes/object-source.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { eventually } from '../../e2e/harness/wait.js';
+import { claim, refersTo } from '../../unit/api/storage/objects.js';
 import { TestDriver } from './csi-driver.js';
+import { withDevice } from './loop-device.js';
 
 const DRIVER = 'csi.example.org';
 const volume: PersistentVolume = {
@@ -108,6 +118,8 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
       status,
     });
 
+  const asked = (wanted: string) => driver.calls.findLast(({ method }) => method === wanted)?.request ?? {};
+
   it('registers, and the cluster knows it by its CSINode and the topology of the Node', async () => {
     assert.equal(driver.count('notify'), 1);
     const [csiNode] = client.all<CSINode>(CSINODES);
@@ -183,5 +195,75 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     await assert.rejects(volumes.publish(pod('a'), volume, false, directory), /Attach failed .* no such disk/);
     const inline = { name: 'scratch', csi: { driver: DRIVER } };
     await assert.rejects(volumes.publishInline(pod('a'), inline, directory), /volume mode "Ephemeral" not supported/);
+  });
+
+  it('grows the file system under a running pod, and the claim says so only when that worked', async () => {
+    attach();
+    const volumes = createVolumes();
+    const { path } = await volumes.publish(pod('a'), volume, false, directory);
+    const { metadata } = client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+      ...claim('data', '8Gi'),
+      status: { capacity: { storage: '1Gi' }, conditions: [{ type: 'FileSystemResizePending', status: 'True' }] },
+    });
+    const grown = {
+      ...volume,
+      spec: { ...volume.spec, ...refersTo('data', metadata.uid), capacity: { storage: '8Gi' } },
+    };
+    const refresh = () => volumes.publish(pod('a'), grown, false, directory);
+    const status = () => client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS)[0]?.status;
+    driver.fail = (method) => assert.notEqual(method, 'expand', 'the disk is busy');
+    await assert.rejects(refresh(), /the disk is busy/);
+    assert.deepEqual(status()?.capacity, { storage: '1Gi' });
+    driver.fail = undefined;
+    await refresh();
+    await refresh();
+    assert.deepEqual(status(), { capacity: { storage: '8Gi' }, conditions: [] });
+    const { volumePath, capacityRange } = asked('expand');
+    assert.deepEqual([volumePath, (capacityRange as { requiredBytes: number }).requiredBytes], [path, 8 * 2 ** 30]);
+    assert.deepEqual([driver.count('publish'), driver.count('expand')], [1, 2]);
+  });
+
+  it('gives each pod an inline volume of its own, without attachment, staging or Lease', async () => {
+    await client.patch(CSIDRIVERS, '', DRIVER, 'merge', { spec: { volumeLifecycleModes: ['Ephemeral'] } });
+    const volumes = createVolumes();
+    const inline = { name: 'scratch', csi: { driver: DRIVER, nodePublishSecretRef: { name: 'key' } } };
+    const first = await volumes.publishInline(pod('a'), inline, directory);
+    const second = await volumes.publishInline(pod('b'), inline, directory);
+    await writeFile(join(first.path, 'file'), 'content');
+    assert.equal(existsSync(join(second.path, 'file')), false);
+    const { secrets, volumeContext } = asked('publish');
+    assert.deepEqual([secrets, held], [{ password: 'swordfish' }, []]);
+    assert.equal((volumeContext as Record<string, string>)['csi.storage.k8s.io/ephemeral'], 'true');
+    for (const uid of ['a', 'b']) await volumes.release(uid);
+    assert.deepEqual([driver.count('stage'), driver.count('unstage'), driver.count('unpublish')], [0, 0, 2]);
+    assert.deepEqual(await paths().all(), []);
+  });
+
+  it('gives a block volume as a device, and takes it back', function () {
+    return withDevice(this, directory, async (device) => {
+      attach();
+      await mkdir(join(directory, 'storage'));
+      await symlink(device, join(directory, 'storage/handle-1'));
+      const volumes = createVolumes();
+      const block: PersistentVolume = { ...volume, spec: { ...volume.spec, volumeMode: 'Block' } };
+      const { path } = await volumes.publish(pod('a'), block, false, directory);
+      assert.equal((await stat(path)).rdev, (await stat(device)).rdev);
+      await volumes.release('a');
+      assert.deepEqual([existsSync(path), held], [false, []]);
+    });
+  });
+
+  it('is not asked to stage a volume that is being detached, but when it is attached anew', async () => {
+    const { name = '' } = attach().metadata;
+    const hold = (finalizers: string[]) =>
+      client.patch(VOLUMEATTACHMENTS, '', name, 'merge', { metadata: { finalizers } });
+    await hold(['external-attacher/test']);
+    await client.delete(VOLUMEATTACHMENTS, '', name);
+    const published = createVolumes().publish(pod('a'), volume, false, directory);
+    await eventually('a look at the attachment', 10_000, async () => held.length > 0);
+    await hold([]);
+    attach({ attached: true, attachmentMetadata: { device: 'sdy' } });
+    await published;
+    assert.deepEqual(asked('stage')['publishContext'], { device: 'sdy' });
   });
 });

@@ -243,7 +243,8 @@ export class CsiVolumes {
         fieldSelector: `metadata.name=${wanted}`,
         resourceVersion: '0',
       });
-      const status = items.find(({ metadata }) => metadata.name === wanted)?.status;
+      // One that is being deleted says `attached` until the driver has taken the disk away.
+      const status = items.find(({ metadata }) => metadata.name === wanted && !metadata.deletionTimestamp)?.status;
       if (status?.attached) return status.attachmentMetadata ?? {};
       const why = status?.attachError?.message;
       if (why || clock.monotonicMs() > untilMs) {
