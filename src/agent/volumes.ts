@@ -98,9 +98,11 @@ export function createNodeVolumes(
     },
     nodeName,
   );
+  const has = (volume: string) => replicated.has(volume);
   const provisioner = localProvisioner(
     {
       ...known,
+      has,
       forget: (volume) => replicated.forget(volume),
       needCopies: async () => void (await pool.btrfs()),
       fill: (volume, bytes, source) => replicated.fill(volume, bytes, source),
@@ -113,9 +115,11 @@ export function createNodeVolumes(
     node: nodeName,
     frozen: (volume, path, use) => replicated.frozen(volume, path, use),
     isCopy: (volume) => replicated.isCopy(volume),
+    has,
+    unpacked: (volume) => replicated.unpacked(volume),
     loaded: (volume) => replicated.loaded(volume),
   });
-  const usage = new VolumeUsage({ ...known, otherUse: (volume) => csi.use(volume) }, nodeName);
+  const usage = new VolumeUsage({ ...known, has, otherUse: (volume) => csi.use(volume) }, nodeName);
   return {
     claims: new ClaimVolumes({
       ...known,

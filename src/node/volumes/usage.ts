@@ -20,7 +20,9 @@ export interface VolumeUsageDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
-  readonly pool: Pick<VolumePool, 'find' | 'use'>;
+  readonly pool: Pick<VolumePool, 'use'>;
+  /** Whether this machine has the volume itself, not what it kept from before another took it. */
+  readonly has: (volume: string) => Promise<boolean>;
   readonly events: EventRecorder;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly volumes: Lister<PersistentVolume>;
@@ -98,7 +100,8 @@ export class VolumeUsage implements Service {
           const value = of(use);
           if (value !== undefined) gauge.set(value, labels);
         }
-        await this.judge(claim, use);
+        // Of a device, drivers tell the size alone.
+        if (volume.spec.volumeMode !== 'Block') await this.judge(claim, use);
       } catch (error) {
         this.deps.log.warn('the use of a volume is not known', { claim: keyOf(claim), error: errorText(error) });
       }
@@ -113,7 +116,7 @@ export class VolumeUsage implements Service {
     const { driver, volumeHandle = '' } = volume.spec?.csi ?? {};
     if (driver !== SKEIN_DRIVER) return this.deps.otherUse?.(volume);
     // A copy of what another machine writes to is not what is used.
-    if (!homesOf(volume).includes(this.nodeName) || !(await this.deps.pool.find(volumeHandle))) return undefined;
+    if (!homesOf(volume).includes(this.nodeName) || !(await this.deps.has(volumeHandle))) return undefined;
     return this.deps.pool.use(volumeHandle);
   }
 

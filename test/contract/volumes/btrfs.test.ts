@@ -265,6 +265,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       } as never,
       frozen: (_name, where, use) => use(where),
       isCopy: () => Promise.resolve(false),
+      has: async (name) => (await pool.find(name)) !== undefined,
+      unpacked: () => Promise.resolve(),
       loaded: () => Promise.resolve(),
     });
     const server = createServer((request, response) => void answer(request, response)).listen(0, '127.0.0.1');
@@ -485,7 +487,9 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     execFileSync('mount', ['-o', 'remount,ro', pool.mount]);
     await guard.hold('data', 60_000);
     execFileSync('mount', ['-o', 'remount,rw', pool.mount]);
-    await guard.release('data');
+    // Calls that overlap count in their order.
+    await Promise.all([guard.hold('data', 60_000), guard.hold('data', 60_000), guard.release('data')]);
+    assert.equal(existsSync(join(directory, 'volumes/guard/data.hold')), false);
     await guard.end('data');
     await pool.remove('data');
     assert.equal(await pool.find('data'), undefined);

@@ -1,155 +1,80 @@
-/** Two machines with a real btrfs each, HTTP between them, and a Lease that does not match what they have. The API is in memory. */
+/** Machines with a real btrfs each and HTTP between them, which are killed, lose data, or meet a Lease that does not match what they have. The API is in memory. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { systemCommand } from '../../../src/base/command.js';
-import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
-import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { EVENTS, LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
-import type { PersistentVolume } from '../../../src/api/types/core-v1.js';
-import { createEventRecorder } from '../../../src/client/event-recorder.js';
-import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
-import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
+import type { Event } from '../../../src/api/types/core-v1.js';
 import {
   FINAL_SNAPSHOT,
   LAST_HOLDER,
   LEASE_NAMESPACE,
   leaseNameOf,
 } from '../../../src/node/volumes/replicated/lease-plan.js';
-import { ReplicatedVolumes } from '../../../src/node/volumes/replicated/replicated-volumes.js';
-import type { SnapshotNumber } from '../../../src/node/volumes/replicated/snapshot-number.js';
-import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
-import { transferHandler } from '../../../src/node/volumes/replicated/transfer.js';
-import { harness, type Harness } from '../../unit/control/controllers/harness.js';
+import { refersTo } from '../../unit/api/storage/objects.js';
+import { Site, type Machine } from './machines.js';
 
 const MIB = 2 ** 20;
 const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && existsSync('/dev/loop-control');
 
 (able ? describe : describe.skip)('a volume with copies (needs root, btrfs-progs and loop devices)', function () {
   this.timeout(60_000);
-  const ports = new Map<string, number>();
-  const cleanUps: (() => Promise<void>)[] = [];
-  let h: Harness;
-  let a: Awaited<ReturnType<typeof machine>>;
-  let b: typeof a;
-
-  async function machine(node: string) {
-    h.client.seed(NODES, { metadata: { name: node }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
-    const root = await mkdtemp(join(tmpdir(), 'skein-replicated-'));
-    const pool = new MachinePool({ ...h, command: systemCommand }, { root, fileBytes: 256 * MIB });
-    const snapshots = new Snapshots(systemCommand, (await pool.btrfs()).root);
-    await snapshots.prepare();
-    const deps = { ...h, command: systemCommand, pool, volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES) };
-    const volumes = new ReplicatedVolumes(
-      {
-        ...deps,
-        nodes: h.informers.of(NODES),
-        claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
-        events: createEventRecorder(h, { component: 'kubelet' }),
-        request: (to, method, path, signal) =>
-          request({
-            host: '127.0.0.1',
-            port: ports.get(to) ?? assert.fail(`no address of ${to}`),
-            method,
-            path,
-            signal,
-          }),
-        sharedWriters: () => Promise.resolve(undefined),
-      },
-      node,
-      root,
-    );
-    const transfers = transferHandler(volumes, h.log);
-    const archives = archivesHandler({
-      ...deps,
-      node,
-      frozen: (volume, path, use) => volumes.frozen(volume, path, use),
-      isCopy: (volume) => volumes.isCopy(volume),
-      loaded: (volume) => volumes.loaded(volume),
-    });
-    const server = createServer((...both) => void (transfers(...both) || archives(...both))).listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const { port } = server.address() as AddressInfo;
-    ports.set(node, port);
-    cleanUps.push(async () => {
-      server.close().closeAllConnections();
-      const device = execFileSync('findmnt', ['-n', '-o', 'SOURCE', pool.mount]).toString().trim();
-      // Both take effect when the last program has left.
-      execFileSync('losetup', ['-d', device]);
-      execFileSync('umount', ['--lazy', pool.mount]);
-      await rm(root, { recursive: true, force: true, maxRetries: 3 });
-    });
-    const fileOf = (volume: string) => join(pool.mount, 'volumes', volume, 'rows');
-    async function write(rows: string): Promise<void> {
-      await pool.create('data', 10 * MIB);
-      await writeFile(fileOf('data'), rows);
-    }
-    return {
-      volumes,
-      write,
-      read: (volume = 'data') => readFile(fileOf(volume), 'utf8'),
-      async keepCopy(rows: string, number: SnapshotNumber): Promise<void> {
-        await write(rows);
-        await snapshots.take('data', number);
-        await pool.remove('data');
-      },
-      async load(rows: string): Promise<number> {
-        await writeFile(join(root, 'rows'), rows);
-        const body = execFileSync('tar', ['-C', root, '-c', 'rows']);
-        return (await fetch(`http://127.0.0.1:${port}${ARCHIVES_PATH}data`, { method: 'PUT', body })).status;
-      },
-    };
-  }
+  let site: Site;
+  let a: Machine;
+  let b: Machine;
 
   /** With a Lease in its third term: held by this node, or given back by it with a last snapshot. */
   async function start(node: string, final?: string): Promise<void> {
     const annotations = final ? { [LAST_HOLDER]: node, [FINAL_SNAPSHOT]: final } : {};
-    h.client.seed(LEASES, {
+    site.client.seed(LEASES, {
       metadata: { namespace: LEASE_NAMESPACE, name: leaseNameOf('data'), annotations },
       spec: { holderIdentity: final ? '' : node, leaseTransitions: 3 },
     });
-    await h.run(...a.volumes.services, ...b.volumes.services);
+    for (const one of [a, b]) await one.start();
   }
 
-  async function givenBack(): Promise<void> {
-    for (let steps = 0; h.client.all<Lease>(LEASES)[0]?.spec?.holderIdentity; steps++) {
-      assert.ok(steps < 500, 'the volume is not given back');
-      await h.clock.advance(100);
-      await sleep(20);
-    }
+  const lease = () => site.client.all<Lease>(LEASES)[0];
+  const notes = (resource = PERSISTENTVOLUMES) => site.client.all(resource)[0]?.metadata.annotations ?? {};
+  const givenBack = () => site.until('the volume is given back', () => !lease()?.spec?.holderIdentity);
+  const copiedTo = (one: Machine) =>
+    site.until(`a copy is on ${one.name}`, async () => (await one.volumes.list('data')).length > 0);
+  const annotate = (annotations: object) =>
+    site.client.patch(LEASES, LEASE_NAMESPACE, leaseNameOf('data'), 'merge', { metadata: { annotations } });
+
+  /** A pod on `a` has written, and `b` has a copy of that. */
+  async function inUse(): Promise<void> {
+    await a.write('rows');
+    await start('a');
+    await a.startPod();
+    await copiedTo(b);
   }
 
   beforeEach(async () => {
-    h = harness();
-    h.client.seed(PERSISTENTVOLUMES, {
+    site = new Site();
+    site.client.seed(PERSISTENTVOLUMES, {
       metadata: { name: 'data', annotations: { [COPIES]: 'a,b' } },
       spec: {
+        ...refersTo('claim'),
         capacity: { storage: '10Mi' },
         csi: { driver: SKEIN_DRIVER, volumeHandle: 'data', volumeAttributes: { copies: '1' } },
       },
     });
-    [a, b] = [await machine('a'), await machine('b')];
+    [a, b] = [await site.add('a'), await site.add('b')];
   });
 
-  afterEach(async () => {
-    await h.stop();
-    for (const cleanUp of cleanUps.splice(0)) await cleanUp();
-  });
+  afterEach(() => site.close());
 
-  it('gives no snapshots or clones of what a former holder has kept', async () => {
+  it('gives no snapshots, clones or archives of what a former holder has kept', async () => {
     await a.write('old');
     await b.write('new');
     await start('b');
     assert.deepEqual([await a.volumes.has('data'), await b.volumes.has('data')], [false, true]);
     await assert.rejects(a.volumes.clone('data', 'clone-twin'), { code: 'ERR_VOLUME_REFUSED' });
+    assert.deepEqual([await a.save(), await b.save()], [409, 200]);
     await a.volumes.fill('twin', 10 * MIB, { volume: 'data', homes: ['a', 'b'] });
     assert.equal(await a.read('twin'), 'new');
   });
@@ -187,5 +112,157 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await start('b');
     await refused;
     assert.equal(await b.read(), 'new');
+  });
+
+  it('does not keep pods from a copy that is newer than that of the machine that an old Lease names', async () => {
+    await a.keepCopy('older', { term: 4, count: 2 });
+    await b.keepCopy('newer', { term: 4, count: 5 });
+    await site.client.patch(PERSISTENTVOLUMES, '', 'data', 'merge', { metadata: { annotations: { [BEHIND]: 'b' } } });
+    await start('a');
+    await site.until('no copy is behind', () => notes()[BEHIND] === undefined);
+    await b.startPod();
+    assert.equal(await b.read(), 'newer');
+  });
+
+  it('stays still for one archive while another is made', async () => {
+    await a.write('rows');
+    const frozen = <T>(use: (path: string) => Promise<T>) =>
+      a.volumes.frozen('data', join(a.mount, 'volumes/data'), use);
+    await frozen(async (first) => {
+      await frozen(() => a.write('later'));
+      assert.equal(await readFile(join(first, 'rows'), 'utf8'), 'rows');
+    });
+    assert.deepEqual(await readdir(join(a.mount, 'snapshots')), []);
+  });
+
+  it('moves with everything when an agent is killed at any step', async function () {
+    this.timeout(180_000);
+    await inUse();
+    let [from, to] = [a, b];
+    const steps = await site.killAtEachStep(
+      async (round) => {
+        await from.write(`round ${round}`);
+        await from.endPod();
+        await givenBack();
+        await to.startPod();
+      },
+      async (round) => {
+        assert.deepEqual([await to.read(), lease()?.spec?.holderIdentity], [`round ${round}`, to.name]);
+        await site.until('only a copy is left', async () => (await from.subvolumes()).length === 0);
+        assert.deepEqual(await to.subvolumes(), ['data']);
+        [from, to] = [to, from];
+      },
+    );
+    for (const step of [/subvolume snapshot -r/, /sync/, /give back/, /take/, /qgroup limit/])
+      assert.match(steps.join('\n'), step);
+  });
+
+  for (const step of [
+    'after sync',
+    'before btrfs subvolume snapshot -r',
+    'after btrfs subvolume snapshot -r',
+    'before update leases',
+  ]) {
+    it(`is loaded beside the Lease of another machine by an agent that is killed ${step}`, async () => {
+      await start('gone', '3.9');
+      site.killsAt = (one) => one.startsWith(step);
+      await assert.rejects(a.load('loaded'));
+      await a.revive();
+      // Refused only where the first load was complete.
+      await a.load('loaded');
+      await a.startPod();
+      assert.deepEqual([await a.read(), await a.subvolumes()], ['loaded', ['data']]);
+    });
+  }
+
+  for (const isUsed of [true, false]) {
+    const when = isUsed ? 'while a pod has it' : 'after it was given back';
+    async function prepare(): Promise<void> {
+      await inUse();
+      if (isUsed) return;
+      await a.endPod();
+      await givenBack();
+      await site.pass(2_000);
+    }
+
+    it(`gets a copy anew that vanished ${when}`, async () => {
+      await prepare();
+      await b.wipe();
+      await copiedTo(b);
+      await a.endPod();
+      await b.startPod();
+      assert.equal(await b.read(), 'rows');
+    });
+
+    it(`waits for a machine that was wiped ${when}, until the user does what an Event says`, async () => {
+      await prepare();
+      await a.wipe();
+      const said = () => site.client.all<Event>(EVENTS).find(({ reason }) => reason === 'VolumeDataMissing');
+      await site.until('an Event', said);
+      assert.equal(said()?.involvedObject.name, 'claim');
+      // For so long that the copy counts as outdated.
+      await Promise.all([
+        assert.rejects(a.volumes.leases.acquire('data'), /the Events of its claim/),
+        site.pass(70_000),
+      ]);
+      assert.deepEqual([lease()?.spec?.holderIdentity, notes()[COPIES]], [isUsed ? 'a' : '', 'a,b']);
+      const [, key = '', value] =
+        /"kubectl -n kube-system annotate lease volume-data (\S+)=(\S+)"/.exec(said()?.message ?? '') ?? [];
+      await annotate({ [key]: value });
+      await site.until('pods are sent to the copy', () => notes()[BEHIND] === 'a');
+      await a.endPod();
+      await b.startPod();
+      assert.deepEqual([await b.read(), notes(LEASES)[key]], ['rows', undefined]);
+      await copiedTo(a);
+    });
+  }
+
+  it('is not given up by a machine that has it, nor later for that reason; a backup can be loaded then', async () => {
+    await inUse();
+    await annotate({ 'volumes.skein.dev/give-up': 'a' });
+    await site.until('the annotation goes', () => !notes(LEASES)['volumes.skein.dev/give-up']);
+    await a.wipe();
+    await site.pass(3_000);
+    assert.equal(lease()?.spec?.holderIdentity, 'a');
+    assert.equal(await a.load('loaded'), 204);
+    await a.endPod();
+    await b.startPod();
+    assert.equal(await b.read(), 'loaded');
+  });
+
+  it('takes a backup after it was given up for a copy that is gone too', async () => {
+    await start('a');
+    await annotate({ 'volumes.skein.dev/give-up': 'a' });
+    await givenBack();
+    assert.equal(await a.load('loaded'), 204);
+    await b.startPod();
+    assert.equal(await b.read(), 'loaded');
+  });
+
+  it('gets a copy, and its snapshots, on another machine when one is lost', async () => {
+    await inUse();
+    site.client.seed(VOLUMESNAPSHOTCONTENTS, {
+      metadata: { name: 'snap' },
+      spec: { driver: SKEIN_DRIVER, source: { volumeHandle: 'data' } },
+    });
+    const snapshotOn = (homes: string) =>
+      site.until(`the snapshot is on ${homes}`, () => notes(VOLUMESNAPSHOTCONTENTS)[COPIES] === homes);
+    await snapshotOn('a,b');
+    const c = await site.add('c');
+    await c.start();
+    await a.powerOff();
+    const lost = { type: 'Ready', status: 'Unknown', lastTransitionTime: new Date(site.clock.nowMs()).toISOString() };
+    await site.client.updateStatus(NODES, {
+      ...(await site.client.get(NODES, '', 'a')),
+      status: { conditions: [lost] },
+    });
+    await b.startPod();
+    await b.write('later');
+    await site.until('the copy is replaced', () => notes()[COPIES] === 'b,c');
+    await snapshotOn('a,b,c');
+    await b.powerOff();
+    await c.startPod();
+    await c.volumes.fill('restored', 10 * MIB, { snapshot: 'snap', homes: ['a', 'b', 'c'] });
+    assert.deepEqual([await c.read(), await c.read('restored')], ['later', 'rows']);
   });
 });

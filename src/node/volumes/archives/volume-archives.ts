@@ -33,15 +33,20 @@ export interface VolumeArchivesDeps {
   readonly volumes: Lister<PersistentVolume>;
   /** The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where there are no snapshots. */
   readonly frozen: <T>(volume: string, path: string, use: (path: string) => Promise<T>) => Promise<T>;
+  /** Whether this machine has the volume itself, not what it kept from before another took it. */
+  readonly has: (volume: string) => Promise<boolean>;
   /** Whether this machine has only a copy of the volume, from which pods can go on. */
   readonly isCopy: (volume: string) => Promise<boolean>;
+  /** All files are on the disk under {@link loadingNameOf} the volume, and are about to get its name. */
+  readonly unpacked: (volume: string) => Promise<void>;
   /** The volume has got its files out of an archive. */
   readonly loaded: (volume: string) => Promise<void>;
 }
 
 class Refusal extends Error {}
 
-const LOADING = 'loading-';
+/** What a volume is called in the pool until all of an archive is in it. */
+export const loadingNameOf = (volume: string): string => `loading-${volume}`;
 
 const TAR = ['--numeric-owner', '--xattrs', '--acls', '--file=-'];
 
@@ -74,9 +79,9 @@ async function answer(
   response.writeHead(204).end();
 }
 
-async function save({ pool, node, frozen }: VolumeArchivesDeps, volume: string, response: ServerResponse) {
+async function save({ pool, node, has, frozen }: VolumeArchivesDeps, volume: string, response: ServerResponse) {
   const path = await pool.find(volume);
-  if (path === undefined) throw new Refusal(`node ${node} does not have the volume ${volume}`);
+  if (path === undefined || !(await has(volume))) throw new Refusal(`node ${node} does not have the volume ${volume}`);
   await frozen(volume, path, async (still) => {
     response.writeHead(200, { 'content-type': 'application/x-tar' });
     await tar(['--create', ...TAR, '--one-file-system', `--directory=${still}`, '.'], undefined, response);
@@ -84,7 +89,7 @@ async function save({ pool, node, frozen }: VolumeArchivesDeps, volume: string, 
 }
 
 async function load(
-  { command, pool, node, volumes }: VolumeArchivesDeps,
+  { command, pool, node, volumes, has, unpacked }: VolumeArchivesDeps,
   volume: string,
   content: Readable,
 ): Promise<void> {
@@ -92,14 +97,17 @@ async function load(
   if (present?.spec?.csi?.driver !== SKEIN_DRIVER || !homesOf(present).includes(node)) {
     throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
   }
+  const kept = await pool.find(volume);
+  if (kept !== undefined && (await readdir(kept)).length > 0)
+    throw new Refusal(`the volume ${volume} has files: nothing was changed`);
   // A volume that is not here yet gets its name when all files are in it: pods wait for that.
-  const isNew = (await pool.find(volume)) === undefined;
-  const name = isNew ? `${LOADING}${volume}` : volume;
+  const isNew = !(await has(volume));
+  const name = isNew ? loadingNameOf(volume) : volume;
+  if (isNew && kept !== undefined) await pool.remove(volume);
   if (isNew) await pool.remove(name);
   const isDirectory = present.spec.csi.volumeAttributes?.[DIRECTORY] === 'true';
   await pool.create(name, capacityOf(present).value, isDirectory);
   const path = (await pool.find(name)) ?? '';
-  if ((await readdir(path)).length > 0) throw new Refusal(`the volume ${volume} has files: nothing was changed`);
   try {
     await tar(
       ['--extract', ...TAR, '--same-owner', '--preserve-permissions', `--directory=${path}`],
@@ -107,7 +115,9 @@ async function load(
       undefined,
     );
     await writeBack(command, path);
-    if (isNew) await renameForGood(path, join(dirname(path), volume));
+    if (!isNew) return;
+    await unpacked(volume);
+    await renameForGood(path, join(dirname(path), volume));
   } catch (error) {
     // Half of the files would be taken for all of them. A volume that was here stays: pods have it already.
     await (isNew ? pool.remove(name) : emptyTree(path));

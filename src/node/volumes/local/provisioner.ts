@@ -53,6 +53,8 @@ export interface ProvisionerDeps {
   readonly pool: VolumePool;
   readonly claims: Informer<PersistentVolumeClaim>;
   readonly volumes: Informer<PersistentVolume>;
+  /** False of what this machine kept from before another took the volume. Absent where volumes never move. */
+  readonly has?: (volume: string) => Promise<boolean>;
   /** Removes everything of a volume from this machine. */
   readonly forget: (volume: string) => Promise<void>;
   /** Makes sure that volumes can be copied from here; throws {@link PoolError} when not. */
@@ -191,7 +193,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     const { name = '' } = volume.metadata;
     const handle = volume.spec?.csi?.volumeHandle ?? '';
     // A machine with a copy leaves it to the one that has the volume itself, which may change meanwhile.
-    if ((await pool.find(handle)) === undefined) return { requeueAfterMs: LOOK_MS };
+    if (!(await (deps.has?.(handle) ?? pool.find(handle)))) return { requeueAfterMs: LOOK_MS };
     const wanted = requestOf(claim);
     const storage = claim.spec?.resources?.requests?.['storage'] ?? wanted.toString();
     try {

@@ -25,6 +25,8 @@ interface Shipment {
   readonly number: SnapshotNumber;
   /** It was taken just now: what another machine has under its number is something else. */
   readonly isNew: boolean;
+  /** This machine has no more than a copy itself: what another has under a higher number is newer. */
+  readonly isCopy?: boolean;
   /** Whether a machine is ready for another snapshot: it does not wait for this one to arrive anywhere. */
   readonly isAnyWaiting: () => boolean;
   readonly onArrived?: () => void;
@@ -76,7 +78,7 @@ export class CopySender {
 
   /** Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the book, also a later one. */
   async send(
-    { volume, number, isNew, isAnyWaiting, onArrived }: Shipment,
+    { volume, number, isNew, isCopy = false, isAnyWaiting, onArrived }: Shipment,
     targets: readonly string[],
     book: CopyBook,
   ): Promise<{ readonly reached: readonly string[]; readonly bytes: number }> {
@@ -87,7 +89,7 @@ export class CopySender {
       const sending = { volume, number, target, abort: new AbortController() };
       this.sending.add(sending);
       try {
-        sent.set(target, await this.sendOne(sending, isNew));
+        sent.set(target, await this.sendOne(sending, isNew, isCopy));
         book.arrived(target, number, clock.monotonicMs());
         onArrived?.();
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
@@ -109,7 +111,7 @@ export class CopySender {
     return [...this.sending].filter((one) => one.volume === volume);
   }
 
-  private async sendOne(sending: Sending, isNew: boolean): Promise<number> {
+  private async sendOne(sending: Sending, isNew: boolean, isCopy: boolean): Promise<number> {
     const { request, log, leases } = this.deps;
     const { volume, number, target, abort } = sending;
     const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(SEND_TIMEOUT_MS)]);
@@ -118,6 +120,7 @@ export class CopySender {
     const newest = newestOf(there);
     if (newest && compareNumbers(newest, number) === 0 && !isNew) return 0;
     if (newest && compareNumbers(newest, number) >= 0) {
+      if (isCopy) return 0;
       leases.surpass(volume, newest.term);
       throw new Error('it has a snapshot with this number or a higher one');
     }

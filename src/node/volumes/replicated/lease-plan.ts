@@ -70,6 +70,8 @@ export function planTaking(lease: Lease | undefined, local: Local, idleMs: numbe
       ? { type: 'take', from: undefined }
       : wait('its first machine has not claimed the volume yet');
   }
+  if (lastHolderOf(lease) === local.node && !local.hasVolume && !newest)
+    return wait('its data is missing on this machine: the Events of its claim say what to do');
   const holder = lease.spec?.holderIdentity ?? '';
   if (holder === local.node) return local.hasVolume ? { type: 'held' } : take(undefined, local.node);
   if (holder !== '') {

@@ -12,11 +12,13 @@ import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer, type Lister } from '../../../client/informer.js';
+import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import { Guard } from './guard.js';
 import { durationText, shownSeconds } from './lag.js';
 import { LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
+import { lostVolumes } from './lost-volumes.js';
 import { Replicator, settingsOf } from './replicator.js';
 import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
@@ -33,7 +35,7 @@ export interface ReplicatedVolumesDeps {
   readonly command: Command;
   readonly pool: MachinePool;
   readonly nodes: Lister<Node>;
-  readonly volumes: Lister<PersistentVolume>;
+  readonly volumes: Informer<PersistentVolume>;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly request: NodeRequest;
   readonly events: EventRecorder;
@@ -60,6 +62,7 @@ export class ReplicatedVolumes implements Receiver {
   private readonly informer: Informer<Lease>;
   private readonly guard: Guard;
   private opened: Promise<Snapshots> | undefined;
+  private archives = 0;
 
   constructor(
     private readonly deps: ReplicatedVolumesDeps,
@@ -94,7 +97,7 @@ export class ReplicatedVolumes implements Receiver {
             : { hasVolume: (await pool.find(volume)) !== undefined, snapshots: await this.list(volume) },
         discard: async (volume) => {
           await this.guard.end(volume);
-          await pool.remove(volume);
+          await this.discard(volume);
         },
         restore: async (volume, from) => {
           const { pool: btrfs } = await pool.btrfs();
@@ -125,7 +128,9 @@ export class ReplicatedVolumes implements Receiver {
       },
       node,
     );
-    this.services = [this.leases, replicator, this.informer];
+    const isMissing = async (volume: string) => !(await pool.find(volume)) && (await this.list(volume)).length === 0;
+    const lost = lostVolumes({ ...deps, leases: this.informer, isMissing }, node);
+    this.services = [this.leases, replicator, lost, this.informer];
   }
 
   /** See {@link Guard.endedAtMs}. */
@@ -158,7 +163,7 @@ export class ReplicatedVolumes implements Receiver {
     };
     await snapshots.receive(volume, number, content, isWanted);
     // It was this machine's once, and others have written since.
-    await this.leases.unlessMine(volume, () => this.deps.pool.remove(volume));
+    await this.leases.unlessMine(volume, () => this.discard(volume));
     await snapshots.prune(volume);
   }
 
@@ -201,11 +206,17 @@ export class ReplicatedVolumes implements Receiver {
     );
   }
 
+  /** See `VolumeArchivesDeps`. Beside another machine's Lease only a snapshot counts: the files alone would pass for a former holder's. */
+  async unpacked(volume: string): Promise<void> {
+    const lease = await this.othersLease(volume);
+    if (!lease) return;
+    const number = { term: (lease.spec?.leaseTransitions ?? 0) + 1, count: 1 };
+    await (await this.snapshots()).take(loadingNameOf(volume), number, volume);
+  }
+
   /** See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes and sends a new one. */
   async loaded(volume: string): Promise<void> {
-    const lease = await this.othersLease(volume);
-    if (lease) await (await this.snapshots()).take(volume, { term: (lease.spec?.leaseTransitions ?? 0) + 1, count: 1 });
-    else if (!this.leases.isMine(volume)) return;
+    if (!this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))) return;
     await this.leases.acquire(volume).catch((error: unknown) => {
       this.deps.log.info('a loaded volume is left for its first pod to take', { volume, error: errorText(error) });
     });
@@ -227,8 +238,7 @@ export class ReplicatedVolumes implements Receiver {
   async frozen<T>(volume: string, path: string, use: (path: string) => Promise<T>): Promise<T> {
     if (!path.startsWith(this.deps.pool.mount)) return use(path);
     const snapshots = await this.snapshots();
-    const name = `${CLONE}archive-${volume}`;
-    await snapshots.forget(name);
+    const name = `${CLONE}archive-${++this.archives}-${volume}`;
     await snapshots.take(volume, ONLY, name);
     try {
       return await use(await snapshots.pathOf(name, ONLY));
@@ -273,9 +283,14 @@ export class ReplicatedVolumes implements Receiver {
 
   /** Removes everything of a volume from this machine. */
   async forget(volume: string): Promise<void> {
-    await this.deps.pool.remove(volume);
+    await this.discard(volume);
     if (await this.deps.pool.hasBtrfs()) await (await this.snapshots()).forget(volume);
     await this.guard.release(volume);
+  }
+
+  /** Removes the volume itself, and what an agent left that was killed while it loaded an archive. */
+  private async discard(volume: string): Promise<void> {
+    for (const name of [volume, loadingNameOf(volume)]) await this.deps.pool.remove(name);
   }
 
   private snapshots(): Promise<Snapshots> {

@@ -53,6 +53,8 @@ interface Delivery {
   readonly book: CopyBook;
   /** Of how many machines the PersistentVolume says that they have it. */
   noted: number;
+  /** When those that have it were last asked whether they still do. */
+  askedMs: number;
   busy: boolean;
   nextMs: number;
 }
@@ -153,7 +155,7 @@ export class Replicator implements Service {
       if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) continue;
       let delivery = this.deliveries.get(name);
       if (!delivery || compareNumbers(delivery.number, number) !== 0) {
-        delivery = { number, book: new CopyBook(now), noted: 0, busy: false, nextMs: now };
+        delivery = { number, book: new CopyBook(now), noted: 0, askedMs: now, busy: false, nextMs: now };
         this.deliveries.set(name, delivery);
       }
       if (delivery.busy || now < delivery.nextMs) continue;
@@ -170,10 +172,13 @@ export class Replicator implements Service {
     const { number, book } = delivery;
     try {
       const plan = this.plan(volume, book);
-      const having = () => plan.targets.filter((target) => book.newestAt(target));
-      const waiting = () => this.free(volume, book).filter((target) => !book.newestAt(target));
-      const missing = waiting();
-      const shipment = { volume: name, number, isNew: false, isAnyWaiting: () => waiting().length > 0 };
+      const having = () => plan.targets.filter((target) => book.follows(target));
+      const waiting = () => this.free(volume, book).filter((target) => !book.follows(target));
+      const asksAll = clock.monotonicMs() - delivery.askedMs >= QUIET_MS;
+      if (asksAll) delivery.askedMs = clock.monotonicMs();
+      const missing = asksAll ? this.free(volume, book) : waiting();
+      const isCopy = missing.length > 0 && !(await this.deps.isHere(name));
+      const shipment = { volume: name, number, isNew: false, isCopy, isAnyWaiting: () => waiting().length > 0 };
       const { reached } = await this.sender.send(shipment, missing, book);
       if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
       const isNews = missing.length > 0 || having().length !== delivery.noted;
@@ -255,9 +260,9 @@ export class Replicator implements Service {
       }
       const present = await snapshots.list(name);
       const newest = newestOf(present);
-      if (newest && !(await this.deps.isHere(name))) {
-        // The Lease is out of a backup, or the pod went before the volume was made from the copy.
-        if (leaving) await this.deps.leases.release(name, newest, leaving.grants);
+      if (!(await this.deps.isHere(name))) {
+        // The Lease is out of a backup, or the pod went before the volume was made from the copy. Without a copy, see `lost-volumes.ts`.
+        if (leaving && newest) await this.deps.leases.release(name, newest, leaving.grants);
         return;
       }
       if (newest && newest.term > term) return this.deps.leases.surpass(name, newest.term);

@@ -17,6 +17,7 @@ import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer, Lister } from '../../../client/informer.js';
+import { isAway } from '../replicated/copy-plan.js';
 
 export interface SnapshotterDeps {
   readonly client: Client;
@@ -24,7 +25,7 @@ export interface SnapshotterDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly contents: Informer<VolumeSnapshotContent>;
-  readonly volumes: Lister<PersistentVolume>;
+  readonly volumes: Informer<PersistentVolume>;
   readonly nodes: Lister<Node>;
   readonly data: SnapshotData;
 }
@@ -47,10 +48,24 @@ export const homesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =
 
 export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   const { client, clock, contents, data, log } = deps;
-  const controller = new Controller(deps, { name: 'volume-snapshots', workers: 2, waitFor: [contents], reconcile });
+  const controller = new Controller(deps, {
+    name: 'volume-snapshots',
+    workers: 2,
+    waitFor: [contents, deps.volumes],
+    reconcile,
+  });
   contents.addHandler({
     onUpsert: ({ metadata, spec }) => {
       if (spec.driver === SKEIN_DRIVER) controller.queue.add(metadata.name ?? '');
+    },
+  });
+  deps.volumes.addHandler({
+    onUpsert: (volume, previous) => {
+      if (!previous || annotationOf(volume, COPIES) === annotationOf(previous, COPIES)) return;
+      for (const { metadata, spec } of contents.list()) {
+        if (spec.driver === SKEIN_DRIVER && spec.source.volumeHandle === volume.metadata.name)
+          controller.queue.add(metadata.name ?? '');
+      }
     },
   });
 
@@ -60,7 +75,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     if (content.metadata.deletionTimestamp) return remove(content);
     const volume = deps.volumes.get('', content.spec.source.volumeHandle ?? '');
     if (content.status?.snapshotHandle === undefined) return take(content, volume);
-    if (homesOfSnapshot(content)[0] === node && volume) return spread(content, volume);
+    if (homesOfSnapshot(content).includes(node) && volume) return spread(content, volume);
   }
 
   async function take(
@@ -104,12 +119,15 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     log.info('took a snapshot', { volume: volumeHandle, snapshot: name });
   }
 
-  /** To the machines that have copies of the volume. */
+  /** To the machines that have copies of the volume, by the first that has the snapshot and lives. */
   async function spread(content: VolumeSnapshotContent, volume: PersistentVolume): Promise<ReconcileResult | void> {
     if (annotationOf(volume, COPIES) === undefined) return;
     const { name = '' } = content.metadata;
     const present = homesOfSnapshot(content);
     const missing = homesOf(volume).filter((home) => !present.includes(home));
+    if (missing.length === 0) return;
+    const sender = present.find((home) => home === node || !isAway(deps.nodes.get('', home), 0, clock.nowMs()));
+    if (sender !== node) return { requeueAfterMs: RETRY_MS };
     const reached: string[] = [];
     for (const home of missing) {
       try {

@@ -15,18 +15,21 @@ const GIB = 2 ** 30;
 describe('volumes of a machine', () => {
   let h: Harness;
   let pool: SimPool;
+  let isTaken: boolean;
   let filled: [volume: string, source: string][];
 
   beforeEach(async () => {
     h = harness();
     pool = new SimPool(10 * GIB);
     filled = [];
+    isTaken = false;
     const provisioner = localProvisioner(
       {
         ...h,
         pool,
         claims: h.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
         volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
+        has: async (name) => !isTaken && pool.volumes.has(name),
         forget: (name) => pool.remove(name),
         needCopies: () => Promise.resolve(),
         fill: (name, bytes, source) => {
@@ -189,5 +192,26 @@ describe('volumes of a machine', () => {
     assert.match(texts, /unknown parameter size/);
     assert.match(texts, /the parameters copies and directory exclude each other/);
     assert.equal(pool.volumes.size, 0);
+  });
+
+  it('do not grow on a machine that has only what it kept from before another took them', async () => {
+    const made = await make('data', '2Gi');
+    isTaken = true;
+    await h.client.update(PERSISTENTVOLUMECLAIMS, {
+      ...made,
+      spec: { ...made.spec, resources: { requests: { storage: '3Gi' } } },
+    });
+    await h.clock.advance(10_000);
+    assert.deepEqual((await read('data')).status?.capacity, { storage: '2Gi' });
+  });
+
+  it('say why their size is not enforced, unless their class asks for that', async () => {
+    await make('limited', '1Gi');
+    Object.assign(pool, { unlimited: 'the kernel has no btrfs' });
+    await make('log', '1Gi', { storageClassName: 'busy' });
+    const { spec } = await make('data', '1Gi');
+    assert.deepEqual(await said('VolumeSizeNotEnforced'), [
+      `The size of volume ${spec?.volumeName} is not enforced on node h1, it is a plain directory: the kernel has no btrfs`,
+    ]);
   });
 });

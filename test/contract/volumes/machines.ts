@@ -1,0 +1,295 @@
+/**
+ * Machines with a real btrfs each, for a volume `data` with a file `rows`. Their agents run in this process, on one API in memory and a manual clock.
+ * A killed agent gets no further with any program or write, and its connections break; the next one knows only the disk and the API.
+ */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { systemCommand, type Command } from '../../../src/base/command.js';
+import { silentLogger } from '../../../src/base/log.js';
+import { seededRandom } from '../../../src/base/random.js';
+import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
+import type { Lease } from '../../../src/api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
+import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
+import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { VolumeAwaited } from '../../../src/node/volumes/payloads.js';
+import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
+import { ReplicatedVolumes } from '../../../src/node/volumes/replicated/replicated-volumes.js';
+import type { SnapshotNumber } from '../../../src/node/volumes/replicated/snapshot-number.js';
+import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
+import { transferHandler, type NodeRequest } from '../../../src/node/volumes/replicated/transfer.js';
+import { noteUse } from '../../../src/node/volumes/replicated/volume-users.js';
+import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js';
+import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { harness } from '../../unit/control/controllers/harness.js';
+import { intercepted } from './intercepted-client.js';
+
+const MIB = 2 ** 20;
+const CHANGES_NOTHING = /--version|quota enable|subvolume show|rootid/;
+const poolAt = (root: string, command: Command) =>
+  new MachinePool({ command, log: silentLogger }, { root, fileBytes: 256 * MIB });
+
+export class Site {
+  readonly clock = new ManualClock();
+  readonly client = new MemoryClient({ clock: this.clock, random: seededRandom(1) });
+  readonly ports = new Map<string, number>();
+  /** Asked before and after each program and each write but renewals, until it has killed an agent. */
+  killsAt: ((step: string) => boolean) | undefined;
+  /** Programs and requests under way: the clock waits for them, so a slow disk costs nobody a Lease. */
+  busy = 0;
+  private readonly machines: Machine[] = [];
+
+  async add(name: string): Promise<Machine> {
+    this.client.seed(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
+    const root = await mkdtemp(join(tmpdir(), 'skein-replicated-'));
+    const machine = new Machine(this, name, root, await createAgent(this, name, root));
+    this.machines.push(machine);
+    return machine;
+  }
+
+  readonly request: NodeRequest = (to, method, path, signal) => {
+    const port = this.ports.get(to) ?? assert.fail(`no address of ${to}`);
+    this.busy++;
+    return request({ host: '127.0.0.1', port, method, path, signal, agent: false }).once('close', () => this.busy--);
+  };
+
+  async idle(): Promise<void> {
+    do await sleep(2);
+    while (this.busy > 0);
+  }
+
+  /** Lets time pass, and starts killed agents again. */
+  async until(what: string, isSo: () => unknown): Promise<void> {
+    const endMs = this.clock.monotonicMs() + 600_000;
+    while (!(await isSo())) {
+      assert.ok(this.clock.monotonicMs() < endMs, `waited in vain: ${what}`);
+      await this.clock.advance(250);
+      await this.idle();
+      for (const machine of this.machines) await machine.revive();
+    }
+  }
+
+  pass(ms: number): Promise<void> {
+    const endMs = this.clock.monotonicMs() + ms;
+    return this.until('time passes', () => this.clock.monotonicMs() >= endMs);
+  }
+
+  /** Does the work again and again, each time with a kill at a step that had none yet. Resolves with those steps. */
+  async killAtEachStep(
+    work: (round: number) => Promise<void>,
+    check: (round: number) => Promise<void>,
+  ): Promise<string[]> {
+    const steps: string[] = [];
+    for (let round = 0; round === steps.length; round++) {
+      this.killsAt = (step) => {
+        const kind = step.replaceAll(/\S*\/btrfs\b|\d+/g, '');
+        return !CHANGES_NOTHING.test(kind) && !steps.includes(kind) && steps.push(kind) > 0;
+      };
+      await work(round);
+      this.killsAt = undefined;
+      await check(round);
+    }
+    return steps;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.machines.map((machine) => machine.powerOff()));
+    for (const machine of this.machines) await machine.remove();
+  }
+}
+
+async function createAgent(site: Site, node: string, root: string) {
+  let stopped: Promise<void> | undefined;
+  function kill(): Promise<void> {
+    if (stopped) return stopped;
+    site.ports.delete(node);
+    server.close().closeAllConnections();
+    // Not waited for: what they are in the middle of never ends.
+    for (const service of services) void service.stop();
+    return (stopped = h.informers.stop());
+  }
+  async function survive(step: string | undefined): Promise<void> {
+    if (!stopped && step && site.killsAt?.(step)) {
+      site.killsAt = undefined;
+      void kill();
+    }
+    if (stopped) await new Promise(() => undefined);
+  }
+  async function mortal<T>(step: string | undefined, work: () => Promise<T>): Promise<T> {
+    await survive(step && `before ${step}`);
+    site.busy++;
+    const result = await work().finally(() => site.busy--);
+    await survive(step && `after ${step}`);
+    return result;
+  }
+  const command: Command = {
+    run: (program, args, options) =>
+      mortal([program, ...args].join(' '), () => systemCommand.run(program, args, options)),
+  };
+  const client = intercepted(site.client, (verb, { resource }, object, write) => {
+    if (resource !== 'leases') return mortal(`${verb} ${resource}`, write);
+    const holder = (object as Lease).spec?.holderIdentity;
+    const isRenewal = holder === site.client.all<Lease>(LEASES)[0]?.spec?.holderIdentity;
+    return mortal(isRenewal ? undefined : `${verb} leases: ${holder ? 'take' : 'give back'}`, write);
+  });
+  const h = harness(1, client, site.clock);
+  const deps = {
+    ...h,
+    command,
+    pool: poolAt(root, command),
+    events: h.events('kubelet'),
+    nodes: h.informers.of<Node>(NODES),
+    volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
+  };
+  const volumes = new ReplicatedVolumes(
+    {
+      ...deps,
+      claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
+      request: site.request,
+      sharedWriters: () => Promise.resolve(undefined),
+    },
+    node,
+    root,
+  );
+  const services = [
+    ...volumes.services,
+    snapshotter({ ...deps, contents: h.informers.of(VOLUMESNAPSHOTCONTENTS), data: volumes }, node),
+  ];
+  const transfers = transferHandler(volumes, h.log);
+  const archives = archivesHandler({
+    ...deps,
+    node,
+    frozen: (volume, path, use) => volumes.frozen(volume, path, use),
+    has: (volume) => volumes.has(volume),
+    isCopy: (volume) => volumes.isCopy(volume),
+    unpacked: (volume) => volumes.unpacked(volume),
+    loaded: (volume) => volumes.loaded(volume),
+  });
+  const server = createServer((...both) => void (transfers(...both) || archives(...both))).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  site.ports.set(node, (server.address() as AddressInfo).port);
+  return { volumes, pool: deps.pool, kill, isDead: () => stopped !== undefined, start: () => h.run(...services) };
+}
+
+export class Machine {
+  private isOff = false;
+
+  constructor(
+    private readonly site: Site,
+    readonly name: string,
+    private readonly root: string,
+    private agent: Awaited<ReturnType<typeof createAgent>>,
+  ) {}
+
+  get volumes(): ReplicatedVolumes {
+    return this.agent.volumes;
+  }
+
+  get mount(): string {
+    return this.agent.pool.mount;
+  }
+
+  start(): Promise<void> {
+    return this.agent.start();
+  }
+
+  /** Starts another agent if this one was killed. */
+  async revive(): Promise<void> {
+    if (this.isOff || !this.agent.isDead()) return;
+    await this.site.idle();
+    this.agent = await createAgent(this.site, this.name, this.root);
+    await this.start();
+  }
+
+  async powerOff(): Promise<void> {
+    this.isOff = true;
+    await this.agent.kill();
+    await this.site.idle();
+  }
+
+  /** Comes back under its name without a pool. */
+  async wipe(): Promise<void> {
+    await this.agent.kill();
+    await this.site.idle();
+    await this.remove('volumes');
+    await this.revive();
+  }
+
+  async remove(part = ''): Promise<void> {
+    // The loop device goes with the mount.
+    await unmountBelow(this.root);
+    await rm(join(this.root, part), { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  /** Asks for the volume until it gets it, as the kubelet does. */
+  async startPod(): Promise<void> {
+    const directory = join(this.root, 'pods/pod/volumes/kubernetes.io~claim/data');
+    await mkdir(directory, { recursive: true });
+    await noteUse(directory, 'data');
+    let asked: ReplicatedVolumes | undefined;
+    let answer: Promise<void> | undefined;
+    await this.site.until(`a pod on ${this.name} has the volume`, () => {
+      if (answer || asked === this.volumes) return answer !== undefined;
+      asked = this.volumes;
+      const acquired = asked.leases.acquire('data');
+      const settle = (error?: unknown) => {
+        if (error instanceof VolumeAwaited) asked = undefined;
+        else answer = acquired;
+      };
+      acquired.then(settle, settle);
+      return false;
+    });
+    await answer;
+  }
+
+  endPod(): Promise<void> {
+    return rm(join(this.root, 'pods'), { recursive: true, force: true });
+  }
+
+  async write(rows: string): Promise<void> {
+    if (!existsSync(join(this.mount, 'volumes/data'))) await this.agent.pool.create('data', 10 * MIB);
+    await writeFile(join(this.mount, 'volumes/data/rows'), rows);
+  }
+
+  read(volume = 'data'): Promise<string> {
+    return readFile(join(this.mount, 'volumes', volume, 'rows'), 'utf8');
+  }
+
+  subvolumes(): Promise<string[]> {
+    return readdir(join(this.mount, 'volumes'));
+  }
+
+  async keepCopy(rows: string, number: SnapshotNumber): Promise<void> {
+    await this.write(rows);
+    const snapshots = new Snapshots(systemCommand, this.mount);
+    await snapshots.prepare();
+    await snapshots.take('data', number);
+    await this.agent.pool.remove('data');
+  }
+
+  /** Resolves with the status of the answer, as does {@link save}. */
+  async load(rows: string): Promise<number> {
+    await writeFile(join(this.root, 'rows'), rows);
+    return this.archive({ method: 'PUT', body: execFileSync('tar', ['-C', this.root, '-c', 'rows']) });
+  }
+
+  save(): Promise<number> {
+    return this.archive({});
+  }
+
+  private async archive(init: RequestInit): Promise<number> {
+    const response = await fetch(`http://127.0.0.1:${this.site.ports.get(this.name)}${ARCHIVES_PATH}data`, init);
+    await response.arrayBuffer();
+    return response.status;
+  }
+}
