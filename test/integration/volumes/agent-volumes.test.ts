@@ -1,0 +1,159 @@
+/** An agent as a process with a real btrfs, and its volumes as the command line shows, saves and loads them. */
+import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { chown, copyFile, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { createServer, type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { ANNOTATION } from '../../../src/api/storage/claims.js';
+import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
+import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { eventually } from '../../e2e/harness/wait.js';
+import { skein } from '../../unit/cli/terminal.js';
+
+const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
+const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
+const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && existsSync('/dev/loop-control');
+
+async function portFlags(): Promise<string[]> {
+  const servers = ['api', 'p2p', 'kubelet'].map((name) => ({ name, server: createServer().listen(0, '127.0.0.1') }));
+  await Promise.all(servers.map(({ server }) => once(server, 'listening')));
+  const flags = servers.flatMap(({ name, server }) => [
+    `--${name}-port`,
+    String((server.address() as AddressInfo).port),
+  ]);
+  for (const { server } of servers) server.close();
+  return flags;
+}
+
+(able ? describe : describe.skip)('the volumes of an agent (needs root, btrfs-progs and loop devices)', function () {
+  this.timeout(120_000);
+  let dir: string;
+  let agent: ChildProcess;
+  let ended: Promise<unknown>;
+  /** A file in the volume of the claim `db.v1`. */
+  let rows: string;
+
+  const run = (...args: string[]) => skein([...args, '--data-dir', join(dir, 'data')]);
+  async function ok(...args: string[]): Promise<string> {
+    const { code, out, err } = await run(...args);
+    assert.equal(code, 0, err);
+    return out;
+  }
+  async function refused(...args: string[]): Promise<string> {
+    const { code, err } = await run(...args);
+    assert.equal(code, 1);
+    return err;
+  }
+  async function apply(object: object): Promise<void> {
+    await writeFile(join(dir, 'object.json'), JSON.stringify(object));
+    await ok('apply', '-f', join(dir, 'object.json'));
+  }
+  async function claim(name: string, more = {}): Promise<string> {
+    await apply({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { name, annotations: { [ANNOTATION.selectedNode]: 'one' } },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Mi' } }, ...more },
+    });
+    const { value: volume } = await eventually(`${name} is bound`, 30_000, async () => {
+      const { spec, status } = JSON.parse(await ok('get', 'pvc', name, '-o', 'json')) as PersistentVolumeClaim;
+      return status?.phase === 'Bound' ? spec?.volumeName : undefined;
+    });
+    return join(dir, 'data/volumes/btrfs/volumes', volume, 'rows');
+  }
+
+  before(async () => {
+    dir = await mkdtemp(join(tmpdir(), 'skein-volumes-'));
+    const place = ['--name', 'one', '--data-dir', join(dir, 'data'), '--kubelet-dir', join(dir, 'kubelet')];
+    const network = ['--address', '127.0.0.1', '--read-only-port', '0', '--proxy-mode', 'none', ...(await portFlags())];
+    const args = ['agent', ...place, ...network, '--runtime', 'fake', '--volume-gigabytes', '1'];
+    agent = spawn(process.execPath, ['--import', SOURCES, MAIN, ...args], { stdio: 'ignore' });
+    ended = once(agent, 'exit');
+    for (const object of ['ns/default', 'node/one', 'sc/skein-local', 'volumesnapshotclass/skein'])
+      await eventually(object, 90_000, async () => (await run('get', object)).code === 0);
+    rows = await claim('db.v1');
+  });
+  beforeEach(() => writeFile(rows, 'before'));
+  after(async () => {
+    agent.kill('SIGTERM');
+    await ended;
+    await unmountBelow(dir);
+    await rm(dir, { recursive: true, force: true });
+  });
+
+  it("are shown in upstream's columns", async () => {
+    const table = async (...what: string[]) =>
+      (await ok('get', ...what, '-o', 'wide'))
+        .replaceAll(/pvc-\S+/g, 'pvc-UID')
+        .replaceAll(/\b(\d+[ms])+\b/g, '1s')
+        .replaceAll(/ {2,}/g, '|')
+        .trim()
+        .split('\n');
+    assert.deepEqual(await table('pvc'), [
+      'NAME|STATUS|VOLUME|CAPACITY|ACCESS MODES|STORAGECLASS|VOLUMEATTRIBUTESCLASS|AGE|VOLUMEMODE',
+      'db.v1|Bound|pvc-UID|20Mi|RWO|skein-local|<unset>|1s|Filesystem',
+    ]);
+    assert.deepEqual(await table('pv'), [
+      'NAME|CAPACITY|ACCESS MODES|RECLAIM POLICY|STATUS|CLAIM|STORAGECLASS|VOLUMEATTRIBUTESCLASS|REASON|AGE|VOLUMEMODE',
+      'pvc-UID|20Mi|RWO|Delete|Bound|default/db.v1|skein-local|<unset>|1s|Filesystem',
+    ]);
+    assert.deepEqual(await table('sc', 'skein-local'), [
+      'NAME|PROVISIONER|RECLAIMPOLICY|VOLUMEBINDINGMODE|ALLOWVOLUMEEXPANSION|AGE',
+      'skein-local (default)|volumes.skein.dev|Delete|WaitForFirstConsumer|true|1s',
+    ]);
+  });
+
+  it('go along with a backup, and come back with their owners into a volume that is empty', async () => {
+    const files = join(dir, 'files');
+    await chown(rows, 999, 998);
+    await ok('backup', '-o', join(dir, 'backup'), '--volumes', files);
+    assert.deepEqual(await readdir(files), ['default.db.v1.tar']);
+    assert.equal((await stat(join(files, 'default.db.v1.tar'))).mode & 0o777, 0o600);
+    assert.match(await refused('volume', 'load', files), /has files: nothing was changed/);
+    await rm(rows);
+    assert.equal(await ok('volume', 'load', files), 'files of default/db.v1 are back\n');
+    const { uid, gid } = await stat(rows);
+    assert.deepEqual([await readFile(rows, 'utf8'), uid, gid], ['before', 999, 998]);
+  });
+
+  it('are saved over no archive, and loaded from none that is cut short or has no claim', async () => {
+    const files = join(dir, 'alone');
+    await writeFile(rows, Buffer.alloc(2 ** 20, 1));
+    await ok('volume', 'save', files);
+    assert.match(await refused('volume', 'save', files), /exists already: it is not overwritten/);
+    await copyFile(join(files, 'default.db.v1.tar'), join(files, 'default.absent.tar'));
+    await truncate(join(files, 'default.db.v1.tar'), 2 ** 19);
+    await rm(rows);
+    assert.match(
+      await refused('volume', 'load', files),
+      /absent: there is no such claim.*db.v1: .*tar ended.*2 of 2 claims/s,
+    );
+    assert.equal(existsSync(rows), false);
+  });
+
+  it('begin with what a VolumeSnapshot has, and outlast it', async () => {
+    const [apiGroup, kind, name] = ['snapshot.storage.k8s.io', 'VolumeSnapshot', 'then'];
+    await apply({
+      apiVersion: `${apiGroup}/v1`,
+      kind,
+      metadata: { name },
+      spec: { source: { persistentVolumeClaimName: 'db.v1' } },
+    });
+    await eventually('the snapshot', 30_000, async () =>
+      (await ok('get', 'volumesnapshot', name, '-o', 'yaml')).includes('readyToUse: true'),
+    );
+    await writeFile(rows, 'after');
+    const restored = await claim('restored', { dataSource: { apiGroup, kind, name } });
+    await ok('delete', 'volumesnapshot', name);
+    await eventually(
+      'its data goes',
+      30_000,
+      async () => (await readdir(join(dir, 'data/volumes/btrfs/snapshots'))).length === 0,
+    );
+    assert.equal(await readFile(restored, 'utf8'), 'before');
+  });
+});
