@@ -1,25 +1,32 @@
 /** Programs of benchmarks, compiled as what users install is: for the loader that runs these scripts, each closure costs a name. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { basename } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import { withSharedShapes } from '../release.d/shared-shapes.mjs';
 
-/** Modules find data beside themselves, wherever they were put. */
+const THREAD = /new Worker\(new URL\('(\.[^']+)\.js'/g;
+
+/** Modules find data beside themselves, wherever they were put, and the programs of their threads compiled. */
 const placed: Plugin = {
   name: 'own-places',
   setup(compiler) {
-    compiler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-      const place = JSON.stringify(pathToFileURL(path).href);
-      return { contents: readFileSync(path, 'utf8').replaceAll(/import\.meta\.url/g, place), loader: 'ts' };
+    compiler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+      const place = pathToFileURL(path).href;
+      let text = readFileSync(path, 'utf8');
+      for (const [start, name = ''] of text.matchAll(THREAD)) {
+        text = text.replace(start, `new Worker(new URL(${JSON.stringify(await compiled(name, place))}`);
+      }
+      return { contents: text.replaceAll(/import\.meta\.url/g, JSON.stringify(place)), loader: 'ts' };
     });
   },
 };
 
-/** Compiles `NAME.ts` of this folder; resolves with the path of the program. */
-export async function compiled(name: string): Promise<string> {
-  const outfile = fileURLToPath(new URL(`../../node_modules/.cache/bench-${name}.mjs`, import.meta.url));
+/** Compiles `NAME.ts`, of this folder unless told; resolves with the path of the program. */
+export async function compiled(name: string, beside = import.meta.url): Promise<string> {
+  const outfile = fileURLToPath(new URL(`../../node_modules/.cache/bench-${basename(name)}.mjs`, import.meta.url));
   await build({
-    entryPoints: [fileURLToPath(new URL(`${name}.ts`, import.meta.url))],
+    entryPoints: [fileURLToPath(new URL(`${name}.ts`, beside))],
     outfile,
     bundle: true,
     packages: 'external',

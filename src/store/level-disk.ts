@@ -16,8 +16,10 @@ import { WorkSlices } from '../base/work-slices.js';
 import { DiskCorrupt, type Disk, type DiskOperation } from './disk.js';
 import { isNoRoom, plainError } from './level/errors.js';
 import { checkFiles } from './level/files.js';
+import { LARGE_BATCH_BYTES, writeLargeBatch } from './level/large-batch.js';
 import { Mark, markOf, readMark } from './level/mark.js';
 import { lockStore, viewPrefix, viewStore } from './level/view.js';
+import { BUFFER_BYTES, bytesOf, WriteBuffer } from './level/write-buffer.js';
 
 export { markOf } from './level/mark.js';
 
@@ -41,6 +43,10 @@ const SCAN_ENTRIES = 1_000;
 const SCAN_BYTES = 256 * 1024;
 /** Of LevelDB's files: each block is compressed, checked and written by itself, and nobody reads a single one. */
 const BLOCK_BYTES = 64 * 1024;
+/** Of blocks that were read: the store is read once, from end to end. */
+const CACHE_BYTES = 256 * 1024;
+/** No key is this one. */
+const NO_KEY = '\0';
 /** Operations handed over in one go. */
 const SLICE_OPERATIONS = 200;
 
@@ -54,14 +60,19 @@ export class LevelDisk implements Disk {
   private durable = 0;
   private mark: Mark | undefined;
   private closing = false;
+  private readonly buffer: WriteBuffer;
+  /** The write buffer is on its way into a table. */
+  private emptying: Promise<void> | undefined;
   private waiting: (why: Error | undefined) => void = () => undefined;
 
   constructor(
     readonly path: string,
     private readonly clock: Clock = systemClock,
-    /** LevelDB's buffers, in bytes; its own choice unless told: 4 MiB to write, of which there may be two, and 8 MiB to read. */
-    private readonly bufferBytes?: number,
-  ) {}
+    /** What LevelDB buffers of writes at most, in bytes. */
+    bufferBytes = BUFFER_BYTES,
+  ) {
+    this.buffer = new WriteBuffer(bufferBytes);
+  }
 
   /**
    * Throws {@link DiskCorrupt} when files are damaged or something is missing, and an ordinary error when another process has them
@@ -206,18 +217,25 @@ export class LevelDisk implements Disk {
     // Made here: it begins to open by itself.
     const level = new ClassicLevel<string, Uint8Array>(this.path, { keyEncoding: 'utf8', valueEncoding: 'view' });
     try {
-      const { bufferBytes } = this;
-      const buffers = bufferBytes === undefined ? {} : { writeBufferSize: bufferBytes, cacheSize: bufferBytes };
-      await level.open({ createIfMissing: true, compression: true, blockSize: BLOCK_BYTES, ...buffers });
+      await level.open({
+        createIfMissing: true,
+        compression: true,
+        multithreading: true,
+        blockSize: BLOCK_BYTES,
+        cacheSize: CACHE_BYTES,
+        writeBufferSize: this.buffer.ownLimitBytes,
+      });
     } catch (error) {
       throw plainError(this.path, error);
     }
     this.level = level;
+    this.buffer.renew();
   }
 
   private async closeLevel(): Promise<void> {
     const { level } = this;
     this.level = undefined;
+    await this.emptying;
     await level?.close();
   }
 
@@ -264,9 +282,25 @@ export class LevelDisk implements Disk {
     if (this.batches < batches) throw new DiskCorrupt(`the store in ${this.path} lost batches when the disk was full`);
   }
 
-  /** Handing operations over is what takes time: one by one it is a third of what LevelDB takes for a list of them. */
-  private async put(operations: readonly DiskOperation[], sync: boolean): Promise<void> {
+  private async put(operations: readonly DiskOperation[], isForced: boolean): Promise<void> {
     const batches = this.batches + 1;
+    const all = operations.concat({ type: 'put', key: BATCH_COUNT_KEY, value: Buffer.from(String(batches), 'latin1') });
+    const bytes = all.reduce((sum, operation) => sum + bytesOf(operation), 0);
+    const isLast = this.buffer.endsWith(bytes, this.clock.monotonicMs());
+    // While the buffer is emptied, any batch may be the last of the old log.
+    const sync = isForced || isLast || this.emptying !== undefined;
+    const { db } = this;
+    const isWritten = bytes >= LARGE_BATCH_BYTES && (await writeLargeBatch(db.location, all, sync));
+    if (!isWritten) await this.writeBatch(all, sync);
+    this.batches = batches;
+    if (isLast && !this.closing) this.emptying ??= this.emptyBuffer(db);
+    if (!sync) return;
+    this.durable = batches;
+    this.mark?.note(batches);
+  }
+
+  /** Handing operations over is what takes time: one by one it is a third of what LevelDB takes for a list of them. */
+  private async writeBatch(operations: readonly DiskOperation[], sync: boolean): Promise<void> {
     const batch = this.db.batch();
     try {
       const slices = new WorkSlices(this.clock, SLICE_OPERATIONS);
@@ -275,15 +309,17 @@ export class LevelDisk implements Disk {
         else batch.del(operation.key);
         if (slices.isOver()) await slices.pause();
       }
-      batch.put(BATCH_COUNT_KEY, Buffer.from(String(batches), 'latin1'));
       await batch.write({ sync });
     } catch (error) {
       await batch.close();
       throw error;
     }
-    this.batches = batches;
-    if (!sync) return;
-    this.durable = batches;
-    this.mark?.note(batches);
+  }
+
+  /** Any compaction begins so, also one of nothing. If it fails, LevelDB refuses the next write with the reason. */
+  private async emptyBuffer(level: ClassicLevel<string, Uint8Array>): Promise<void> {
+    this.buffer.renew();
+    await level.compactRange(NO_KEY, NO_KEY).catch(() => undefined);
+    this.emptying = undefined;
   }
 }

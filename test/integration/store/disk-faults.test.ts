@@ -176,6 +176,26 @@ describe('a replica and its disk', () => {
       await rm(mounted, { recursive: true, force: true });
     });
 
+    it('writes a batch of many megabytes again, whole, when there is room for it', async () => {
+      const disk = new LevelDisk(path);
+      await disk.open();
+      try {
+        const isFull = new Promise((resolve) => disk.onWaiting(resolve));
+        const value = Buffer.alloc(2 ** 20, 'x');
+        const keys = Array.from({ length: 20 }, (_, i) => `o/${i}`);
+        const written = disk.write(
+          keys.map((key) => ({ type: 'put', key, value })),
+          { sync: true },
+        );
+        assert.match(String(await isFull), /there is no room left on the disk/);
+        execFileSync('mount', ['-o', 'remount,size=64m', mounted]);
+        await written;
+        for (const key of keys) assert.deepEqual(await disk.get(key), value);
+      } finally {
+        await disk.close();
+      }
+    });
+
     it('answers writes at once that there is no room, goes on reading, and recovers without a restart', async () => {
       const replica = await started();
       await until('the sequencer', () => replica.view !== undefined);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import type { DiskOperation } from '../../../src/store/disk.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
+import { LARGE_BATCH_BYTES } from '../../../src/store/level/large-batch.js';
 
 const OPERATIONS = 5_000;
 
@@ -35,6 +36,20 @@ describe('a large batch on LevelDB', () => {
     for await (const [key] of disk.scan('o/', 'o0')) out.push(key);
     return out;
   }
+
+  it('is collected by another thread when it has many megabytes, in order, and that thread lets go of the store', async () => {
+    const valueOf = (i: number) => Buffer.alloc(i % 7 === 0 ? 0 : (2 * LARGE_BATCH_BYTES) / 1_000 + i, i);
+    const all = Array.from({ length: 1_000 }, (_, i): DiskOperation => ({
+      type: 'put',
+      key: `o/ü${i}`,
+      value: valueOf(i),
+    }));
+    await disk.write([{ type: 'del', key: 'o/ü2' }, ...all, { type: 'del', key: 'o/ü1' }], { sync: true });
+    assert.equal(turns, 0);
+    await disk.close();
+    await disk.open();
+    for (let i = 0; i < 1_000; i++) assert.deepEqual(await disk.get(`o/ü${i}`), i === 1 ? undefined : valueOf(i));
+  });
 
   it('is handed over in slices, shows all at once, and keeps its place among other writes', async () => {
     const put = (i: number): DiskOperation => ({ type: 'put', key: `o/${i}`, value: new Uint8Array([i % 256]) });
