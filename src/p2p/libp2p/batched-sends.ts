@@ -70,6 +70,16 @@ function batchSends(stream: object): void {
   };
 }
 
+/**
+ * libp2p's noise finds that no further message has come by an exception, with its stack, after every read. Told that one of no
+ * length follows, it waits for the two bytes that say so, which comes to the same.
+ */
+function readWithoutExceptions(stream: object): void {
+  const { decoder } = stream as { decoder?: { lengthDecoder?: (bytes: ByteList) => number } };
+  const decode = decoder?.lengthDecoder;
+  if (decode) decoder.lengthDecoder = (bytes) => (bytes.byteLength < 2 ? 0 : decode(bytes));
+}
+
 /** The encrypter, with batched sends on what it has secured. */
 export function batchedSends<Components>(
   encrypter: (components: Components) => ConnectionEncrypter,
@@ -82,6 +92,7 @@ export function batchedSends<Components>(
       joinSends(raw);
       joinSends(secured.connection);
       batchSends(secured.connection);
+      readWithoutExceptions(secured.connection);
       return secured;
     };
     inner.secureInbound = async (raw, options) => batched(raw, await secureInbound(raw, options));
