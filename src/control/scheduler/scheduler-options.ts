@@ -8,7 +8,7 @@ export interface SchedulerOptions {
   readonly volumeTimeoutMs?: number;
   /** Most preemptions under way at once; 16. */
   readonly maxPreemptions?: number;
-  /** Longest time to decide without letting others run, in milliseconds; 10. */
+  /** Longest time to decide in one go, in milliseconds; 4. The bindings follow, and take some times as long. */
   readonly turnMs?: number;
   /** Most pods decided in one go; 256. */
   readonly turnPods?: number;
@@ -29,7 +29,7 @@ export const DEFAULT_SCHEDULER_OPTIONS: Required<SchedulerOptions> = {
   maxBindings: 256,
   volumeTimeoutMs: 600_000,
   maxPreemptions: 16,
-  turnMs: 10,
+  turnMs: 4,
   turnPods: 256,
   initialBackoffMs: 1_000,
   maxBackoffMs: 10_000,

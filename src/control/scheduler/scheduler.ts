@@ -274,6 +274,8 @@ class Scheduler implements Service {
       metadata: { namespace, name, ...(uid ? { uid } : {}) },
       target: { apiVersion: 'v1', kind: 'Node', name: nodeName },
     };
+    // After the turn's decisions: between two of them, a write would push the nodes out of the processor's caches.
+    await Promise.resolve();
     try {
       await this.deps.client.createSubresource(PODS, namespace, name, 'binding', binding);
     } catch (error) {
