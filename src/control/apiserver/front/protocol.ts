@@ -111,6 +111,8 @@ const TRANSFER_FROM = 16 * 1024;
 export class Mailbox<Message extends readonly unknown[]> {
   /** What has been posted in the present batch may still be changed. */
   batch = 0;
+  onSent: () => void = () => undefined;
+  private isDue = false;
   private waiting: Message[] = [];
   private transfers: ArrayBuffer[] = [];
 
@@ -120,8 +122,19 @@ export class Mailbox<Message extends readonly unknown[]> {
   ) {}
 
   post(message: Message): void {
+    this.hold(message);
+    this.send();
+  }
+
+  /** Goes with the next that is posted, or at {@link send}. */
+  hold(message: Message): void {
     this.waiting.push(message);
-    if (this.waiting.length === 1) this.clock.timer(0, () => this.flush());
+  }
+
+  send(): void {
+    if (this.isDue) return;
+    this.isDue = true;
+    this.clock.timer(0, () => this.flush());
   }
 
   /** Bytes for a message: a copy, as what they are part of may be a large pool, and is not to be shared. */
@@ -136,7 +149,9 @@ export class Mailbox<Message extends readonly unknown[]> {
     const { waiting, transfers } = this;
     this.waiting = [];
     this.transfers = [];
+    this.isDue = false;
     this.port.postMessage(waiting, transfers);
+    this.onSent();
   }
 }
 

@@ -15,6 +15,7 @@ import {
 } from '../http/exchange.js';
 import { LocalFanOut, sendWithin } from '../http/fan-out.js';
 import { FlushSchedule } from '../http/flush-schedule.js';
+import { GatheredWrites } from './gathered-writes.js';
 import {
   BODY_WINDOW,
   bufferOf,
@@ -112,6 +113,7 @@ export class Relay {
   private readonly feeds = new Map<number, { readonly fanOut: LocalFanOut<ApiResponse>; readers: number }>();
   private readonly connections = new WeakMap<object, number>();
   private readonly flushes: FlushSchedule;
+  private readonly writes: GatheredWrites;
   private lastExchange: number;
   private lastConnection = 0;
   /** Of the feeds, since the other thread was told. */
@@ -123,6 +125,7 @@ export class Relay {
     private readonly options: Pick<FrontOptions, 'feedBytes' | 'exchangesBefore'>,
   ) {
     this.flushes = new FlushSchedule(clock);
+    this.writes = new GatheredWrites(clock, mailbox);
     this.lastExchange = options.exchangesBefore;
   }
 
@@ -131,7 +134,8 @@ export class Relay {
     const head = this.headOf(request);
     response.on('error', () => undefined);
     response.once('close', () => this.close(exchange));
-    this.mailbox.post(['request', exchange, head]);
+    if (head.method === 'GET') this.mailbox.post(['request', exchange, head]);
+    else this.writes.post(exchange, head);
     const incoming = head.complete ? undefined : new IncomingBytes(this.mailbox, exchange, request, head);
     const outgoing = response as ApiResponse & Outgoing;
     this.exchanges.set(exchange, { answered: false, outgoing, incoming, http: { request, response } });
@@ -189,6 +193,7 @@ export class Relay {
     const ended = this.exchanges.get(exchange);
     if (!ended) return;
     this.exchanges.delete(exchange);
+    this.writes.ended(exchange);
     if (!ended.answered) this.mailbox.post(['closed', exchange]);
     // The rest of the body would keep the connection from its next request.
     ended.incoming?.drop();

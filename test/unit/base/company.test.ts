@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Company } from '../../../src/store/replication/company.js';
+import { Company } from '../../../src/base/company.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 
 describe('the company of a write', () => {
@@ -48,7 +48,7 @@ describe('the company of a write', () => {
     company.isThere(64, 0);
     company.left();
     assert.equal(company.isThere(1, 0), false);
-    await clock.advance(1);
+    await clock.advance(2);
     assert.equal(state.alone, 1);
     assert.equal(company.isThere(1, 0), true);
   });

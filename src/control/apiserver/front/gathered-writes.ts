@@ -1,0 +1,38 @@
+/**
+ * Where many write at once, their requests go to the deciding thread in company: they would wait for each other's frame there
+ * anyway, and each that comes alone wakes that thread, finds the processor's caches cold, and is a message of its own to the sequencer.
+ */
+import type { Clock } from '../../../base/clock.js';
+import { Company } from '../../../base/company.js';
+import type { FromFront, Mailbox, RequestHead } from './protocol.js';
+
+export class GatheredWrites {
+  /** Exchanges without an answer, those that wait here included. */
+  private readonly open = new Set<number>();
+  private waiting = 0;
+  private readonly company: Company;
+
+  constructor(
+    clock: Clock,
+    private readonly mailbox: Mailbox<FromFront>,
+  ) {
+    this.company = new Company(clock, () => mailbox.send());
+    mailbox.onSent = () => {
+      this.waiting = 0;
+      this.company.left();
+    };
+  }
+
+  /** Whatever else is posted takes it along. */
+  post(exchange: number, head: RequestHead): void {
+    this.mailbox.hold(['request', exchange, head]);
+    this.open.add(exchange);
+    this.waiting += 1;
+    if (this.company.isThere(this.waiting, this.open.size - this.waiting)) this.mailbox.send();
+  }
+
+  /** Of any exchange, and any number of times. */
+  ended(exchange: number): void {
+    this.open.delete(exchange);
+  }
+}
