@@ -98,6 +98,31 @@ async function swarmRound(cluster: Cluster, swarm: Swarm, times: Times): Promise
   times.down.push(since(beganMs));
 }
 
+/** Seconds until tasks run that have what pods have: addresses by which those of other hosts reach them. */
+async function overlayRound(swarm: Swarm): Promise<number> {
+  await swarm.createOverlay(2, 'overlay');
+  await settle();
+  const beganMs = performance.now();
+  await swarm.createService(2, 'bench', REPLICAS, 'overlay');
+  const seconds = since(beganMs, await swarm.running(2, 'bench', REPLICAS, 90_000));
+  for (const name of ['bench', 'overlay']) await swarm.removeService(1, name);
+  return seconds;
+}
+
+/** Seconds until the engines run as many containers without a network or a seccomp profile, asked directly: what no orchestrator on them can go below. */
+async function enginesRound(swarm: Swarm): Promise<number> {
+  const beganMs = performance.now();
+  const started = await Promise.all(
+    Array.from({ length: REPLICAS }, async (_, number) => {
+      const host = HOSTS[number % HOSTS.length] ?? 1;
+      return { host, id: await swarm.runContainer(host, SLEEP, { SecurityOpt: ['seccomp=unconfined'] }) };
+    }),
+  );
+  const seconds = since(beganMs);
+  await Promise.all(started.map(({ host, id }) => swarm.engine(host, 'DELETE', `/containers/${id}?force=1`)));
+  return seconds;
+}
+
 async function run(context: Context): Promise<Figure[]> {
   // As on a machine of today, where containerd makes containers by crun if it is there.
   process.env['SKEIN_LAB_ONE_CGROUP'] = '1';
@@ -108,6 +133,7 @@ async function run(context: Context): Promise<Figure[]> {
   context.defer(() => Promise.resolve(containerds.close()));
   await containerds.copy('busybox:skein');
   const [mine, direct, theirs] = [new Times(), new Times(), new Times()];
+  const [inOverlay, byEngines]: [number[], number[]] = [[], []];
   for (let number = 1; number <= context.rounds; number++) {
     await startAgents(cluster);
     await settle();
@@ -125,8 +151,12 @@ async function run(context: Context): Promise<Figure[]> {
     await swarm.start();
     await settle();
     await swarmRound(cluster, swarm, theirs);
+    byEngines.push(await enginesRound(swarm));
+    inOverlay.push(await overlayRound(swarm));
     await swarm.stop();
-    context.log(`round ${number}: Swarm ${String(theirs)}`);
+    context.log(
+      `round ${number}: Swarm ${String(theirs)}, in an overlay ${inOverlay.at(-1)} s; engines alone ${byEngines.at(-1)} s`,
+    );
   }
   const figure = (
     own: Times,
@@ -146,6 +176,13 @@ async function run(context: Context): Promise<Figure[]> {
     note,
   });
   const address = 'a pod has a network and an address of its own, a Swarm task here has none';
+  const beside = (by: string, own: Times, name: string, samples: number[]): Figure => ({
+    what: `${REPLICAS} replicas${by} on 3 hosts, request to all running`,
+    unit: 's',
+    better: 'lower',
+    skein: median(own.up),
+    peer: { name, value: median(samples), samples },
+  });
   const both = (by: string, own: Times): Figure[] => [
     figure(
       own,
@@ -156,6 +193,8 @@ async function run(context: Context): Promise<Figure[]> {
       'a container without a network, until started',
     ),
     figure(own, `${REPLICAS} replicas${by} on 3 hosts, request to all running`, 'up', 'Swarm', 0.8, address),
+    beside(by, own, 'Swarm with an overlay network', inOverlay),
+    beside(by, own, 'the engines asked directly', byEngines),
     figure(
       own,
       `${REPLICAS} replicas${by}, processor time until 3 s later`,

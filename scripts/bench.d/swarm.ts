@@ -107,21 +107,32 @@ export class Swarm {
   }
 
   /** As `docker run -d`; resolves with the container's id. */
-  async runContainer(at: number, command: readonly string[]): Promise<string> {
+  async runContainer(at: number, command: readonly string[], settings: object = {}): Promise<string> {
     const { Id } = await this.engine<{ Id: string }>(at, 'POST', '/containers/create', {
       Image: this.image,
       Cmd: command,
+      HostConfig: settings,
     });
     await this.engine(at, 'POST', `/containers/${Id}/start`);
     return Id;
   }
 
-  createService(at: number, name: string, replicas: number): Promise<unknown> {
+  /** With `network`, tasks have addresses in that overlay, and the service none: it would need IPVS. */
+  createService(at: number, name: string, replicas: number, network?: string): Promise<unknown> {
+    const ContainerSpec = { Image: this.image, Command: SLEEP, StopGracePeriod: 0 };
     return this.engine(at, 'POST', '/services/create', {
       Name: name,
-      TaskTemplate: { ContainerSpec: { Image: this.image, Command: SLEEP, StopGracePeriod: 0 } },
+      TaskTemplate: { ContainerSpec, ...(network ? { Networks: [{ Target: network }] } : {}) },
+      ...(network ? { EndpointSpec: { Mode: 'dnsrr' } } : {}),
       Mode: { Replicated: { Replicas: replicas } },
     });
+  }
+
+  /** A network across the hosts, with a task on each that keeps it set up there, as the network of pods is. */
+  async createOverlay(at: number, name: string): Promise<void> {
+    await this.engine(at, 'POST', '/networks/create', { Name: name, Driver: 'overlay' });
+    await this.createService(at, name, this.hosts.length, name);
+    await this.running(at, name, this.hosts.length, 60_000);
   }
 
   tasks(at: number, service: string): Promise<SwarmTask[]> {

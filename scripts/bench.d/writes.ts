@@ -1,20 +1,24 @@
 /**
  * 2.8 KB writes with 1, 16 and 64 connections through one peer of three: ConfigMaps (CRDT documents) and Pods (registers)
  * through the whole API pipeline over TLS, beside raw puts into etcd without TLS. Both force every write to the disk. Measured
- * after a warm-up: etcd is compiled before it runs, skein while it runs.
+ * after a warm-up: etcd is compiled before it runs, skein while it runs. The two take turns, so that both meet the machine
+ * in the same mood; the figures are those of the middle round.
  */
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
 import { Etcd, etcdInstalled } from './etcd.js';
 import { HttpsSender } from './https-sender.js';
-import { credentials, HOSTS, openCluster, settle, stopAgents } from './hosts.js';
+import { credentials, HOSTS, openCluster, settle } from './hosts.js';
 import { fullSpeed, type RateReport, type Send } from './load.js';
 import { cpuMsOf } from './process-usage.js';
 
 const BYTES = 2_800;
-const CONNECTIONS = [1, 16, 64] as const;
+const MOST_CONNECTIONS = 64;
+const CONNECTIONS = [1, 16, MOST_CONNECTIONS] as const;
+const PLACES = ['leader', 'follower'] as const;
+type Place = (typeof PLACES)[number];
 /** Writes through each peer before anything is measured: until then most of the agents' code runs uncompiled. */
-const WARM_UP = 4_000;
+const WARM_UP = 10_000;
 
 /** The body in two halves around the object's name, so that the load spends no time on making it. */
 type Template = readonly [before: string, after: string];
@@ -74,35 +78,40 @@ async function rateOf(context: Context, senders: readonly Send[], pids: readonly
   return { ...rate, cpuMs: ((await cpuMsOf(pids)) - beforeMs) / count } satisfies Measured;
 }
 
-async function etcdRates(context: Context, cluster: Cluster, next: () => number): Promise<Map<string, Measured>> {
-  const rates = new Map<string, Measured>();
-  if (!(await etcdInstalled())) return rates;
+/** The same number of connections to the member that orders writes, and to another. */
+interface Target {
+  readonly pids: readonly number[];
+  readonly senders: Readonly<Record<Place, readonly Send[]>>;
+}
+
+const otherThan = (leader: number) => HOSTS.find((host) => host !== leader) ?? 1;
+
+async function etcdTarget(context: Context, cluster: Cluster): Promise<Target | undefined> {
+  if (!(await etcdInstalled())) return undefined;
   const etcd = new Etcd(cluster.lab, HOSTS);
   context.defer(() => etcd.stop());
   await etcd.start();
   await settle();
   const leader = (await etcd.leader()) ?? 1;
-  const follower = HOSTS.find((host) => host !== leader) ?? 1;
   const value = Buffer.alloc(BYTES, 'x');
-  for (const [where, host] of [
-    ['leader', leader],
-    ['follower', follower],
-  ] as const) {
-    for (const count of CONNECTIONS) {
-      const clients = Array.from({ length: count }, () => etcd.client(host));
-      const senders = clients.map(
-        (client): Send =>
-          (number) =>
-            client.put(`/bench/configmaps/w-${number}`, value),
-      );
-      const rate = await rateOf(context, senders, etcd.pids, next);
-      for (const client of clients) client.close();
-      rates.set(`${where} ${count}`, rate);
-      context.log(`etcd, ${where}, ${count}: ${describe(rate)}`);
-    }
-  }
-  await etcd.stop();
-  return rates;
+  const sendersAt = (host: number) =>
+    Array.from({ length: MOST_CONNECTIONS }, (): Send => {
+      const client = etcd.client(host);
+      context.defer(() => Promise.resolve(client.close()));
+      return (number) => client.put(`/bench/configmaps/w-${number}`, value);
+    });
+  return { pids: etcd.pids, senders: { leader: sendersAt(leader), follower: sendersAt(otherThan(leader)) } };
+}
+
+async function skeinTarget(context: Context, cluster: Cluster, path: string, body: Template): Promise<Target> {
+  const leader = await cluster.holder('api', 1);
+  const sendersAt = async (host: number) => {
+    const { senders, close } = await skeinSenders(cluster, host, path, body, MOST_CONNECTIONS);
+    context.defer(() => Promise.resolve(close()));
+    return senders;
+  };
+  const senders = { leader: await sendersAt(leader), follower: await sendersAt(otherThan(leader)) };
+  return { pids: cluster.agents.map(({ pid }) => pid), senders };
 }
 
 const describe = ({ perSecond, p50Ms, p99Ms, cpuMs, failed, error }: Measured) =>
@@ -137,56 +146,63 @@ function figures(kind: string, where: string, count: number, mine: Measured, the
   return [rate, p50];
 }
 
-async function warmUp(cluster: Cluster, host: number, path: string, body: Template, next: () => number) {
-  const { senders, close } = await skeinSenders(cluster, host, path, body, 64);
-  let left = WARM_UP;
-  await Promise.all(
-    senders.map(async (send) => {
-      while (left-- > 0) await send(next());
-    }),
-  );
-  close();
+async function warmUp({ senders }: Target, next: () => number): Promise<void> {
+  for (const where of PLACES) {
+    let left = WARM_UP;
+    await Promise.all(
+      senders[where].slice(0, 16).map(async (send) => {
+        while (left-- > 0) await send(next());
+      }),
+    );
+  }
+}
+
+/** The round with the middle rate, and the failures of all. */
+function middleOf(rounds: readonly Measured[]): Measured | undefined {
+  const middle = rounds.toSorted((a, b) => a.perSecond - b.perSecond)[rounds.length >> 1];
+  return middle && { ...middle, failed: rounds.reduce((sum, { failed }) => sum + failed, 0) };
 }
 
 async function run(context: Context): Promise<Figure[]> {
   const cluster = await openCluster(context);
   let number = 0;
   const next = () => number++;
-  await settle();
-  const holder = await cluster.holder('api', 1);
-  const follower = HOSTS.find((host) => host !== holder) ?? 1;
-  const pids = cluster.agents.map(({ pid }) => pid);
+  const etcd = await etcdTarget(context, cluster);
+  if (etcd) await warmUp(etcd, next);
   const kinds = [
     { kind: 'ConfigMaps', path: '/api/v1/namespaces/default/configmaps', body: CONFIG_MAP },
     { kind: 'Pods', path: '/api/v1/namespaces/default/pods', body: POD },
   ];
-  const mine: { kind: string; where: string; count: number; rate: Measured }[] = [];
+  const all: Figure[] = [];
   for (const { kind, path, body } of kinds) {
-    for (const [where, host] of [
-      ['leader', holder],
-      ['follower', follower],
-    ] as const) {
-      await warmUp(cluster, host, path, body, next);
-      for (const count of CONNECTIONS) {
-        const { senders, close } = await skeinSenders(cluster, host, path, body, count);
-        const rate = await rateOf(context, senders, pids, next);
-        close();
-        mine.push({ kind, where, count, rate });
-        context.log(`skein, ${kind}, ${where}, ${count}: ${describe(rate)}`);
+    const skein = await skeinTarget(context, cluster, path, body);
+    await warmUp(skein, next);
+    for (const { where, count } of PLACES.flatMap((place) =>
+      CONNECTIONS.map((each) => ({ where: place, count: each })),
+    )) {
+      const turn = async (name: string, { senders, pids }: Target) => {
+        const rate = await rateOf(context, senders[where].slice(0, count), pids, next);
+        context.log(`${name}, ${where}, ${count}: ${describe(rate)}`);
+        // What one does afterwards is not to slow the other down.
+        await settle(600);
+        return rate;
+      };
+      const [mine, theirs]: [Measured[], Measured[]] = [[], []];
+      while (mine.length < context.rounds) {
+        mine.push(await turn(`skein, ${kind}`, skein));
+        if (etcd) theirs.push(await turn('etcd', etcd));
       }
+      const middle = middleOf(mine);
+      if (middle) all.push(...figures(kind, where, count, middle, middleOf(theirs)));
     }
   }
-  await stopAgents(cluster);
-  const theirs = await etcdRates(context, cluster, next);
-  return mine.flatMap(({ kind, where, count, rate }) =>
-    figures(kind, where, count, rate, theirs.get(`${where} ${count}`)),
-  );
+  return all;
 }
 
 export const writes: Bench = {
   name: 'writes',
   about: '2.8 KB ConfigMaps and Pods with 1, 16 and 64 connections, through the leader and a follower, beside etcd',
   hosts: true,
-  limitSeconds: 900,
+  limitSeconds: 1_500,
   run,
 };
