@@ -155,7 +155,7 @@ export class PodVolumes implements PodFiles {
   }
 
   private async mountOne(pod: Pod, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
-    if (this.deps.claims && (volume.persistentVolumeClaim || volume.ephemeral || volume.csi)) {
+    if (this.deps.claims && (volume.persistentVolumeClaim || volume.ephemeral || volume.csi || volume.nfs)) {
       const directory = join(this.podDirectory(pod.metadata.uid ?? ''), 'volumes', 'kubernetes.io~claim', volume.name);
       await mkdir(directory, { recursive: true, mode: 0o750 });
       return this.deps.claims.mount(pod, volume, directory);

@@ -296,7 +296,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       assert.equal((await load()).status, 500);
       assert.deepEqual(await readdir(dirname(path)), []);
       await writeFile(join(files, 'below/large'), 'small');
-      assert.equal((await load()).status, 204);
+      const both = await Promise.all([load(), load()]);
+      assert.deepEqual(new Set(both.map(({ status }) => status)), new Set([204, 409]));
       assert.equal(await readFile(join(path, 'below/large'), 'utf8'), 'small');
       await (await powerFails({ pool, directory })).find('data');
       assert.equal(await readFile(join(path, 'below/large'), 'utf8'), 'small');

@@ -28,7 +28,7 @@ const GROUP = 4711;
     await rm(directory, { recursive: true, force: true });
   });
 
-  function mount(spec: PersistentVolumeSpec, { readOnly = false, command = systemCommand } = {}) {
+  function mount(spec: PersistentVolumeSpec, { readOnly = false, command = systemCommand, inPod = false } = {}) {
     const { client } = harness();
     const { metadata } = client.seed(
       PERSISTENTVOLUMECLAIMS,
@@ -45,6 +45,7 @@ const GROUP = 4711;
       endedAtMs: unasked,
     });
     const pod = { ...podWith('pod'), spec: { containers: [], securityContext: { fsGroup: GROUP } } };
+    if (inPod && spec.nfs) return volumes.mount(pod, { name: 'data', nfs: spec.nfs }, directory);
     return volumes.mount(pod, { name: 'data', persistentVolumeClaim: { claimName: 'data', readOnly } }, directory);
   }
 
@@ -94,7 +95,10 @@ const GROUP = 4711;
       };
       await mount(spec, { command });
       assert.equal((await mount(spec, { command })).path, target);
-      assert.deepEqual(run, [`mount -t nfs -o hard,ro ${source} ${target}`]);
+      assert.deepEqual(run, [`mount -t nfs -o hard,ro -- ${source} ${target}`]);
+      await unmountBelow(directory);
+      assert.deepEqual(await mount(spec, { command, inPod: true }), { path: target, readOnly: true });
+      assert.equal(run[1], `mount -t nfs -o ro -- ${source} ${target}`);
     });
   }
 });

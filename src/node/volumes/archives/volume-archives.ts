@@ -4,7 +4,7 @@
  * | request | answer |
  * |---|---|
  * | `GET /skein/v1/volume-archives/<volume>` | the archive, of one instant where the volume is on btrfs; 409 when another machine has the volume |
- * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume and on the disk; 409 when that has files already, or this machine has a copy of it |
+ * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume and on the disk; 409 when that has files already or is being loaded, or this machine has a copy of it |
  */
 import { spawn } from 'node:child_process';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -51,21 +51,25 @@ export const loadingNameOf = (volume: string): string => `loading-${volume}`;
 const TAR = ['--numeric-owner', '--xattrs', '--acls', '--file=-'];
 
 /** Answers requests for {@link ARCHIVES_PATH}; false leaves others alone. Only for callers that may do everything on this node. */
-export const archivesHandler =
-  (deps: VolumeArchivesDeps) =>
-  (request: IncomingMessage, response: ServerResponse): boolean => {
+export function archivesHandler(
+  deps: VolumeArchivesDeps,
+): (request: IncomingMessage, response: ServerResponse) => boolean {
+  const loading = new Set<string>();
+  return (request, response) => {
     if (!request.url?.startsWith(ARCHIVES_PATH)) return false;
     const volume = request.url.slice(ARCHIVES_PATH.length);
-    answer(deps, volume, request, response).catch((error: unknown) => {
+    answer(deps, loading, volume, request, response).catch((error: unknown) => {
       deps.log.warn('an archive of a volume failed', { volume, error: errorText(error) });
       if (response.headersSent) response.destroy();
       else response.writeHead(error instanceof Refusal ? 409 : 500, { connection: 'close' }).end(errorText(error));
     });
     return true;
   };
+}
 
 async function answer(
   deps: VolumeArchivesDeps,
+  loading: Set<string>,
   volume: string,
   request: IncomingMessage,
   response: ServerResponse,
@@ -74,8 +78,14 @@ async function answer(
   if (request.method !== 'PUT') return void response.writeHead(405).end();
   if (await deps.isCopy(volume))
     throw new Refusal(`node ${deps.node} has a copy of the volume ${volume}: nothing was changed`);
-  await load(deps, volume, request);
-  await deps.loaded(volume);
+  if (loading.has(volume)) throw new Refusal(`the volume ${volume} is being loaded already: nothing was changed`);
+  loading.add(volume);
+  try {
+    await load(deps, volume, request);
+    await deps.loaded(volume);
+  } finally {
+    loading.delete(volume);
+  }
   response.writeHead(204).end();
 }
 

@@ -7,6 +7,8 @@
  * | `hostPath`, `local` | that directory; with volumeMode `Block` that device, of `local` |
  * | `nfs` | a mount below the pod's own directory |
  * | `csi`, another driver | what the driver publishes |
+ *
+ * `nfs` and `csi` may also stand in the pod itself.
  */
 import { join } from 'node:path';
 import type { Command } from '../../../base/command.js';
@@ -78,6 +80,10 @@ export class ClaimVolumes implements ClaimMounter {
   async mount(pod: Pod, volume: Volume, directory: string): Promise<MountedClaim> {
     const { csi } = this.deps;
     if (volume.csi && csi) return csi.publishInline(pod, { ...volume, csi: volume.csi }, directory);
+    if (volume.nfs) {
+      const path = await mountNfs(this.deps.command, volume.nfs, [], join(directory, 'mount'));
+      return { path, readOnly: volume.nfs.readOnly === true };
+    }
     const { claim, bound } = await this.boundVolume(pod, volume);
     const readOnly = volume.persistentVolumeClaim?.readOnly === true || isReadOnly(claim);
     if (csi && bound.spec?.csi && bound.spec.csi.driver !== SKEIN_DRIVER) {

@@ -19,7 +19,7 @@ export async function mountNfs(
   await mkdir(target, { recursive: true });
   const options = [...mountOptions, ...(readOnly ? ['ro'] : [])];
   const host = isIPv6(server) ? `[${server}]` : server;
-  const args = ['-t', 'nfs', ...(options.length > 0 ? ['-o', options.join(',')] : []), `${host}:${path}`, target];
+  const args = ['-t', 'nfs', ...(options.length > 0 ? ['-o', options.join(',')] : []), '--', `${host}:${path}`, target];
   try {
     await runOrThrow(command, 'mount', args, { timeoutMs: TIMEOUT_MS });
   } catch (error) {

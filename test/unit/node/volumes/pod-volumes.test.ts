@@ -72,7 +72,7 @@ describe('pod volumes', () => {
       mount({ name: 'v', hostPath: { path: join(root, 'no'), type: 'Directory' } }),
       /not a directory/,
     );
-    await assert.rejects(mount({ name: 'v', nfs: { server: 'x', path: '/' } }), /no volume plugin matched/);
+    await assert.rejects(mount({ name: 'v', glusterfs: { endpoints: 'x', path: '/' } }), /no volume plugin matched/);
   });
 
   it('writes tokens for their user alone where that is known, and keeps one that is good', async () => {
