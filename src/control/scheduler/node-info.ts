@@ -1,19 +1,14 @@
 /** A node with what runs on it. Sums are kept by adding and taking away pods, never by counting anew. */
 import type { Node, Taint, Toleration } from '../../api/types/core-v1.js';
+import { NodeAmounts, type Room } from './node-amounts.js';
 import type { HostPort, PodInfo } from './pod-info.js';
 import { quantityValue, Resources } from './resources.js';
 import type { LabelMap } from './selectors.js';
 
+export const ZONE = 'topology.kubernetes.io/zone';
+
 const NO_TAINTS: readonly Taint[] = Object.freeze([]);
 const NO_LABELS: LabelMap = Object.freeze({});
-
-/** What a node has and what of it is taken. */
-export interface Room {
-  readonly allocatable: Resources;
-  readonly requested: Resources;
-  readonly podCount: number;
-  readonly maxPods: number;
-}
 
 /** What the pods of one priority take together. */
 interface Load {
@@ -21,11 +16,12 @@ interface Load {
   readonly requested: Resources;
 }
 
-export class NodeInfo implements Room {
+export class NodeInfo extends NodeAmounts implements Room {
   /** Absent while only pods on this node are known (or after the node was deleted under them). */
   node: Node | undefined;
   labels: LabelMap = NO_LABELS;
   taints: readonly Taint[] = NO_TAINTS;
+  hasZone = false;
   unschedulable = false;
   allocatable = new Resources();
   /** How many pods the node takes; 0 when it does not say. */
@@ -39,21 +35,26 @@ export class NodeInfo implements Room {
   /** `protocol/port` to the addresses that hold it, with how many pods each. */
   private readonly ports = new Map<string, Map<string, number>>();
 
-  constructor(readonly name: string) {}
+  constructor(readonly name: string) {
+    super();
+  }
 
   setNode(node: Node | undefined): void {
     this.node = node;
     this.labels = node?.metadata.labels ?? NO_LABELS;
-    this.taints = node?.spec?.taints ?? NO_TAINTS;
+    this.taints = node?.spec?.taints?.length ? node.spec.taints : NO_TAINTS;
+    this.hasZone = this.labels[ZONE] !== undefined;
     this.unschedulable = node?.spec?.unschedulable === true;
     const amounts = node?.status?.allocatable ?? node?.status?.capacity;
     this.allocatable = Resources.of(amounts);
     this.maxPods = quantityValue(amounts?.['pods']);
+    this.note(this);
   }
 
   addPod(pod: PodInfo): void {
     this.pods.set(pod.key, pod);
     this.requested.add(pod.requests);
+    this.note(this);
     this.countLoad(pod, 1);
     for (const port of pod.hostPorts) this.countPort(port, 1);
   }
@@ -61,6 +62,7 @@ export class NodeInfo implements Room {
   removePod(pod: PodInfo): void {
     if (!this.pods.delete(pod.key)) return;
     this.requested.add(pod.requests, -1);
+    this.note(this);
     this.countLoad(pod, -1);
     for (const port of pod.hostPorts) this.countPort(port, -1);
   }
@@ -73,6 +75,7 @@ export class NodeInfo implements Room {
   shift(pod: PodInfo, by: 1 | -1): void {
     this.shifted += by;
     this.requested.add(pod.requests, by);
+    this.note(this);
     for (const port of pod.hostPorts) this.countPort(port, by);
   }
 

@@ -13,8 +13,8 @@ export function admit(pod: Pod, others: readonly Pod[], node: Node | undefined):
     const text = "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector";
     return { reason: 'NodeAffinity', message: `Pod was rejected: ${text}`, rejected: true };
   }
-  const taken = new Set(active.flatMap(hostPorts));
-  if (hostPorts(pod).some((port) => taken.has(port))) {
+  const wanted = new Set(hostPorts(pod));
+  if (wanted.size > 0 && active.flatMap(hostPorts).some((port) => wanted.has(port))) {
     const text = "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports";
     return { reason: 'NodePorts', message: `Pod was rejected: ${text}`, rejected: true };
   }

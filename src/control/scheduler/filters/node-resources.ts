@@ -1,12 +1,12 @@
 /** Requests must fit into what the node has left, and the node must have room for one more pod. */
-import type { Room } from '../node-info.js';
+import type { Room } from '../node-amounts.js';
 import type { PodInfo } from '../pod-info.js';
 import { OK, type Filter, type Verdict } from './filter.js';
 
 export const nodeResources: Filter = {
   name: 'NodeResourcesFit',
   helpedBy: ['node-changed', 'pod-removed'],
-  prepare: (pod) => ({ check: (node) => judgeRoom(pod, node) }),
+  prepare: (pod) => ({ check: (node) => (node.surelyHolds(pod.requests) ? OK : judgeRoom(pod, node)) }),
 };
 
 /** Whether what the pod requests is left. */

@@ -9,9 +9,9 @@ export const leastAllocated: Score = {
   score({ requests }, nodes) {
     const out = new Float64Array(nodes.length);
     for (let i = 0; i < nodes.length; i++) {
-      const { requested, allocatable } = nodes[i] as (typeof nodes)[number];
-      const cpu = left(requested.scoredCpu + requests.scoredCpu, allocatable.cpu);
-      const memory = left(requested.scoredMemory + requests.scoredMemory, allocatable.memory);
+      const node = nodes[i] as (typeof nodes)[number];
+      const cpu = left(node.scoredCpu + requests.scoredCpu, node.cpu);
+      const memory = left(node.scoredMemory + requests.scoredMemory, node.memory);
       out[i] = Math.floor((Math.floor(cpu) + Math.floor(memory)) / 2);
     }
     return out;
@@ -28,9 +28,9 @@ export const balancedAllocation: Score = {
     if (requests.cpu === 0 && requests.memory === 0) return undefined;
     const out = new Float64Array(nodes.length);
     for (let i = 0; i < nodes.length; i++) {
-      const { requested, allocatable } = nodes[i] as (typeof nodes)[number];
-      const cpu = share(requested.cpu + requests.cpu, allocatable.cpu);
-      const memory = share(requested.memory + requests.memory, allocatable.memory);
+      const node = nodes[i] as (typeof nodes)[number];
+      const cpu = share(node.takenCpu + requests.cpu, node.cpu);
+      const memory = share(node.takenMemory + requests.memory, node.memory);
       // With two resources the standard deviation is half their distance.
       out[i] = Math.floor((1 - Math.abs(cpu - memory) / 2) * MAX_SCORE);
     }

@@ -3,13 +3,12 @@
  * one controller or Service over hosts and zones), as upstream's `PodTopologySpread` with system defaulting.
  */
 import { isCounted } from '../filters/topology-spread.js';
-import type { NodeInfo } from '../node-info.js';
+import { ZONE, type NodeInfo } from '../node-info.js';
 import type { PodCounter } from '../pod-counter.js';
 import type { PodInfo } from '../pod-info.js';
 import { MAX_SCORE, type Score, type ScoreContext } from './score.js';
 
 const HOSTNAME = 'kubernetes.io/hostname';
-const ZONE = 'topology.kubernetes.io/zone';
 
 interface Wish {
   readonly topologyKey: string;
@@ -49,7 +48,7 @@ function defaultWishes(pod: PodInfo, nodes: readonly NodeInfo[], context: ScoreC
   const counter = siblings(pod, context);
   if (!counter || counter.empty) return [];
   const host = { topologyKey: HOSTNAME, maxSkew: 3, counter, counts: () => true };
-  const zoned = nodes.some(({ labels }) => labels[ZONE] !== undefined);
+  const zoned = nodes.some(({ hasZone }) => hasZone);
   return zoned ? [host, { topologyKey: ZONE, maxSkew: 5, counter, counts: () => true }] : [host];
 }
 
