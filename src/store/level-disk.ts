@@ -47,8 +47,8 @@ const BLOCK_BYTES = 64 * 1024;
 const CACHE_BYTES = 256 * 1024;
 /** No key is this one. */
 const NO_KEY = '\0';
-/** Operations handed over in one go. */
-const SLICE_OPERATIONS = 200;
+/** Operations handed over in one go, time permitting: frames wait for this batch, also during its pauses. */
+const SLICE_OPERATIONS = 2_000;
 
 export class LevelDisk implements Disk {
   private level: ClassicLevel<string, Uint8Array> | undefined;

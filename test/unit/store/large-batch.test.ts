@@ -38,8 +38,8 @@ describe('a large batch on LevelDB', () => {
   }
 
   it('is collected by another thread when it has many megabytes, in order, and that thread lets go of the store', async () => {
-    const valueOf = (i: number) => Buffer.alloc(i % 7 === 0 ? 0 : (2 * LARGE_BATCH_BYTES) / 1_000 + i, i);
-    const all = Array.from({ length: 1_000 }, (_, i): DiskOperation => ({
+    const valueOf = (i: number) => Buffer.alloc(i % 7 === 0 ? 0 : (2 * LARGE_BATCH_BYTES) / 3_000 + i, i);
+    const all = Array.from({ length: 3_000 }, (_, i): DiskOperation => ({
       type: 'put',
       key: `o/ü${i}`,
       value: valueOf(i),
@@ -48,7 +48,7 @@ describe('a large batch on LevelDB', () => {
     assert.equal(turns, 0);
     await disk.close();
     await disk.open();
-    for (let i = 0; i < 1_000; i++) assert.deepEqual(await disk.get(`o/ü${i}`), i === 1 ? undefined : valueOf(i));
+    for (let i = 0; i < 3_000; i++) assert.deepEqual(await disk.get(`o/ü${i}`), i === 1 ? undefined : valueOf(i));
   });
 
   it('is handed over in slices, shows all at once, and keeps its place among other writes', async () => {
@@ -62,7 +62,7 @@ describe('a large batch on LevelDB', () => {
     const between = await keys();
     assert.ok([1, OPERATIONS - 1].includes(between.length), String(between.length));
     await Promise.all([written, later]);
-    assert.ok(turns >= OPERATIONS / 200 - 1, `${turns} turns`);
+    assert.ok(turns >= OPERATIONS / 2_000 - 1, `${turns} turns`);
     const left = await keys();
     assert.equal(left.length, OPERATIONS - 2);
     assert.ok(!left.includes('o/1') && !left.includes('o/2'));
