@@ -32,6 +32,7 @@ import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js'
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { harness } from '../../unit/control/controllers/harness.js';
+import { waitsForFiles } from './file-work.js';
 import { intercepted } from './intercepted-client.js';
 
 const MIB = 2 ** 20;
@@ -65,7 +66,7 @@ export class Site {
 
   async idle(): Promise<void> {
     do await sleep(2);
-    while (this.busy > 0);
+    while (this.busy > 0 || waitsForFiles());
   }
 
   /** Lets time pass, and starts killed agents again. */

@@ -102,6 +102,27 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await b.read(), 'newer');
   });
 
+  it('is not overwritten by what lay on the machine that gave it back last, as an old Lease has it', async () => {
+    await a.keepCopy('old', { term: 3, count: 9 });
+    await a.write('old');
+    await b.keepCopy('newer', { term: 4, count: 2 });
+    await site.client.patch(PERSISTENTVOLUMES, '', 'data', 'merge', { metadata: { annotations: { [BEHIND]: 'b' } } });
+    await start('a', '3.9');
+    await site.pass(15_000);
+    await b.startPod();
+    assert.equal(await b.read(), 'newer');
+  });
+
+  it('begins a new term when a backup is loaded by its wiped holder, also while the copies are away', async () => {
+    await start('a');
+    await b.powerOff();
+    await site.client.delete(NODES, '', 'b');
+    await site.pass(3_000);
+    assert.equal(await a.load('loaded'), 204);
+    await givenBack();
+    assert.match(notes(LEASES)[FINAL_SNAPSHOT] ?? '', /^4\./);
+  });
+
   it('is not replaced by a copy that comes before its machine has read the Leases', async () => {
     const number = { term: 2, count: 1 };
     await a.keepCopy('old', number);

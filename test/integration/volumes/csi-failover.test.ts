@@ -23,6 +23,7 @@ import type { CSINode, VolumeAttachment } from '../../../src/api/types/storage-v
 import { attachDetachController } from '../../../src/control/controllers/attachdetach/controller.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { STOP_MS } from '../../../src/node/volumes/replicated/lease-plan.js';
+import { waitsForFiles } from '../../contract/volumes/file-work.js';
 import { intercepted } from '../../contract/volumes/intercepted-client.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
 import { harness } from '../../unit/control/controllers/harness.js';
@@ -65,7 +66,8 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
         if (!one.status?.attached)
           await h.client.updateStatus(VOLUMEATTACHMENTS, { ...one, status: { attached: true } });
       await h.clock.advance(100);
-      await sleep(10);
+      do await sleep(10);
+      while (waitsForFiles());
     }
   }
 

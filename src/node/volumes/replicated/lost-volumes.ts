@@ -93,5 +93,5 @@ function adviceFor(volume: string, node: string, others: readonly string[]): str
   const text = `Node ${node} had volume ${volume} last, but its data is not there. Bring its disk back and restart its agent, or load a backup (skein volume load).`;
   if (others.length === 0) return `${text} No other machine has a copy.`;
   const command = `kubectl -n ${LEASE_NAMESPACE} annotate lease ${leaseNameOf(volume)} ${GIVE_UP}=${node}`;
-  return `${text} To go on from the copy on ${others.join(' or ')} and lose what is newer, run "${command}", then delete pods that wait on ${node}.`;
+  return `${text} A backup replaces the copies too, however new they are. To go on from the copy on ${others.join(' or ')} and lose what is newer, run "${command}", then delete pods that wait on ${node}.`;
 }

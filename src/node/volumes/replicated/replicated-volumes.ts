@@ -209,7 +209,11 @@ export class ReplicatedVolumes implements Receiver {
   /** See `VolumeArchivesDeps`. Beside another machine's Lease only a snapshot counts: the files alone would pass for a former holder's. */
   async unpacked(volume: string): Promise<void> {
     const lease = await this.othersLease(volume);
-    if (!lease) return;
+    // The holder's own count begins anew, below that of the copies from before.
+    if (!lease) {
+      const term = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))?.spec?.leaseTransitions;
+      return this.leases.surpass(volume, term ?? 0);
+    }
     const number = { term: (lease.spec?.leaseTransitions ?? 0) + 1, count: 1 };
     await (await this.snapshots()).take(loadingNameOf(volume), number, volume);
   }

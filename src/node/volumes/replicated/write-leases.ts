@@ -80,6 +80,8 @@ export class WriteLeases implements Service {
   private readonly cancels: Cancel[] = [];
   private readonly turns = new KeyedMutex();
   private granted = 0;
+  /** Volumes that a pod or a load has had since this agent started. */
+  private readonly used = new Set<string>();
   private changed = deferred();
 
   constructor(
@@ -109,6 +111,7 @@ export class WriteLeases implements Service {
         const volume = volumeOfLease(metadata.name ?? '');
         if (volume === undefined) return;
         this.seen.delete(volume);
+        this.used.delete(volume);
         this.held.delete(volume);
         this.wake();
       },
@@ -159,6 +162,7 @@ export class WriteLeases implements Service {
     const held = this.held.get(volume);
     if (held && !held.releasing && this.isValid(held) && (await this.deps.local(volume)).hasVolume) {
       held.grant = ++this.granted;
+      this.used.add(volume);
       return undefined;
     }
     const lease = await this.read(volume);
@@ -191,7 +195,8 @@ export class WriteLeases implements Service {
   surpass(volume: string, term: number): void {
     const held = this.held.get(volume);
     if (held) held.term = Math.max(held.term ?? 0, term + 1);
-    else
+    // What only lay here since before a restore is older than what the other machine has.
+    else if (this.used.has(volume))
       this.turns
         .take(volume, () => this.takeBack(volume, term))
         .catch((error: unknown) => {
