@@ -316,7 +316,7 @@ export class LevelDisk implements Disk {
     }
   }
 
-  /** Any compaction begins so, also one of nothing. If it fails, LevelDB refuses the next write with the reason. */
+  /** Any compaction begins so, also one of nothing. If the table cannot be written, LevelDB refuses the next batch with the reason. */
   private async emptyBuffer(level: ClassicLevel<string, Uint8Array>): Promise<void> {
     this.buffer.renew();
     await level.compactRange(NO_KEY, NO_KEY).catch(() => undefined);

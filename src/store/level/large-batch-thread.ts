@@ -24,7 +24,8 @@ const level = new ClassicLevel<string, Uint8Array>(workerData as string, {
   keyEncoding: 'utf8',
   valueEncoding: 'view',
 });
-await level.open({ createIfMissing: false, multithreading: true });
+// Neither counts for a store that is open already: it is never opened a second time.
+await level.open({ createIfMissing: false, errorIfExists: true, multithreading: true });
 try {
   await write(level, parentPort);
 } finally {

@@ -10,8 +10,8 @@ import type { DiskOperation } from '../disk.js';
 
 /** What is buffered at most, unless told, in bytes. There may be two buffers. */
 export const BUFFER_BYTES = 24 * 2 ** 20;
-/** Where little is written, this share of it. */
-const RESTING_SHARE = 1 / 16;
+/** Where little is written, this share of it, in bytes. */
+const RESTING_BYTES = 1.5 * 2 ** 20;
 /** Little: that share takes longer than this, in milliseconds. */
 const RESTING_MS = 5_000;
 /** What LevelDB needs for an entry besides its bytes, at most. */
@@ -27,14 +27,14 @@ export class WriteBuffer {
 
   constructor(private readonly limitBytes: number) {}
 
-  /** For LevelDB, which is never to reach it first: its blocks of memory have some waste. */
+  /** For LevelDB, which is never to reach it first: its blocks of memory have some waste, and it may pass over a request to empty it. */
   get ownLimitBytes(): number {
-    return 2 * this.limitBytes;
+    return 8 * this.limitBytes;
   }
 
   /** Counts a batch. True when it is to be the last of this buffer. */
   endsWith(batchBytes: number, nowMs: number): boolean {
-    const shareBytes = this.limitBytes * RESTING_SHARE;
+    const shareBytes = Math.min(this.limitBytes, RESTING_BYTES);
     this.share ??= { atMs: nowMs, bytes: 0 };
     const isResting = nowMs - this.share.atMs > RESTING_MS;
     this.bytes += batchBytes;

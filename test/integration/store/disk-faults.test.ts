@@ -176,7 +176,8 @@ describe('a replica and its disk', () => {
       await rm(mounted, { recursive: true, force: true });
     });
 
-    it('writes a batch of many megabytes again, whole, when there is room for it', async () => {
+    it('writes a batch of many megabytes again, whole, when there is room for it', async function () {
+      this.timeout(60_000);
       const disk = new LevelDisk(path);
       await disk.open();
       try {

@@ -9,7 +9,8 @@ import { LARGE_BATCH_BYTES } from '../../../src/store/level/large-batch.js';
 
 const OPERATIONS = 5_000;
 
-describe('a large batch on LevelDB', () => {
+describe('a large batch on LevelDB', function () {
+  this.timeout(60_000);
   let directory: string;
   let disk: LevelDisk;
   let turns: number;

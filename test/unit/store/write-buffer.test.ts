@@ -7,26 +7,27 @@ import { mock } from 'node:test';
 import { ClassicLevel } from 'classic-level';
 import { systemClock } from '../../../src/base/clock.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
-import { WriteBuffer } from '../../../src/store/level/write-buffer.js';
+import { BUFFER_BYTES, WriteBuffer } from '../../../src/store/level/write-buffer.js';
 
 describe("LevelDB's write buffer", () => {
-  /** How many batches of 10 bytes it takes. */
+  /** How many batches of 128 KiB it takes. */
   function batchesOf(buffer: WriteBuffer, everyMs: number): number {
     let batches = 1;
-    while (!buffer.endsWith(10, batches * everyMs)) batches += 1;
+    while (!buffer.endsWith(128 * 1024, batches * everyMs)) batches += 1;
     return batches;
   }
 
   it('is filled by who writes much, and to a sixteenth by who writes little', () => {
-    const buffer = new WriteBuffer(1_600);
-    assert.equal(batchesOf(buffer, 100), 160);
+    const buffer = new WriteBuffer(BUFFER_BYTES);
+    assert.equal(batchesOf(buffer, 100), 192);
     buffer.renew();
-    assert.equal(batchesOf(buffer, 1_000), 10);
+    assert.equal(batchesOf(buffer, 1_000), 12);
+    assert.equal(batchesOf(new WriteBuffer(512 * 1024), 10_000), 4, 'a small one is not divided');
   });
 
   it('is given back after a burst', () => {
-    const buffer = new WriteBuffer(1_600);
-    assert.equal(buffer.endsWith(800, 0), false);
+    const buffer = new WriteBuffer(BUFFER_BYTES);
+    assert.equal(buffer.endsWith(BUFFER_BYTES / 2, 0), false);
     assert.equal(batchesOf(buffer, 1_000), 6);
   });
 
