@@ -91,6 +91,19 @@ const lazyHttp = {
   },
 };
 
+/** libp2p sorts addresses and protocols only to compare two lists: any order does, and that of a language costs 2.6 MB of its tables. */
+const plainOrder = {
+  name: 'plain-order',
+  setup({ onLoad }) {
+    onLoad({ filter: /@libp2p\/peer-(store|record)\/dist\/.*\.js$/ }, ({ path }) => {
+      const text = readFileSync(path, 'utf8');
+      const plain = text.replaceAll(/\b(a(?:\.multiaddr)?(?:\.toString\(\))?)\.localeCompare\(/g, 'compareText($1, ');
+      const order = JSON.stringify(join(source, 'base/text-order.ts'));
+      return plain === text ? undefined : { contents: `import { compareText } from ${order};${plain}` };
+    });
+  },
+};
+
 const options = {
   bundle: true,
   platform: 'node',
@@ -119,7 +132,7 @@ const { metafile } = await build({
       `__dirname=SKEIN_BUNDLE,__filename=SKEIN_BUNDLE+'x.js';`,
     ].join(''),
   },
-  plugins: [ownModules, besides, lazyHttp],
+  plugins: [ownModules, besides, lazyHttp, plainOrder],
 });
 const { metafile: ofRare } = await build({
   ...options,

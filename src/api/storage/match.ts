@@ -2,6 +2,7 @@
  * Which volume a claim gets (upstream's `FindMatchingVolume` and `findByClaim`): the one that is meant for it; else, of those that are free
  * and have all it asks for, first those that can do least besides, and of these the smallest.
  */
+import { compareText } from '../../base/text-order.js';
 import { storageClassOf } from '../quota/usage.js';
 import { labelMatcher } from '../selectors/label.js';
 import type { LabelMap } from '../selectors/node.js';
@@ -51,5 +52,5 @@ export function findMatchingVolume(
 
 function order(a: PersistentVolume, b: PersistentVolume): number {
   const modes = (a.spec?.accessModes?.length ?? 0) - (b.spec?.accessModes?.length ?? 0);
-  return modes || capacityOf(a).compare(capacityOf(b)) || (a.metadata.name ?? '').localeCompare(b.metadata.name ?? '');
+  return modes || capacityOf(a).compare(capacityOf(b)) || compareText(a.metadata.name, b.metadata.name);
 }

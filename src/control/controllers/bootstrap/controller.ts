@@ -5,6 +5,7 @@
  * Level-triggered: what is deleted comes back, and what people change in `kubernetes` endpoints is put right.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { compareText } from '../../../base/text-order.js';
 import type { Service as Running } from '../../../base/lifecycle.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -78,7 +79,7 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
     }
     await ensureService(kubernetesService(options.kubernetesIp));
     await ensureService(dnsService(options.dnsIp));
-    const addresses = [...options.apiEndpoints.current()].sort((a, b) => a.ip.localeCompare(b.ip) || a.port - b.port);
+    const addresses = [...options.apiEndpoints.current()].sort((a, b) => compareText(a.ip, b.ip) || a.port - b.port);
     // Nobody known: this peer has only just begun to look. Better old addresses than none.
     if (addresses.length > 0) {
       await put(ENDPOINTS, kubernetesEndpoints(addresses), endpoints.get('default', 'kubernetes'));

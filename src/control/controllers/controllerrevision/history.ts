@@ -2,6 +2,7 @@
  * The ControllerRevisions of an object with a pod template: one for each template it had, numbered in the order in which they
  * were last the newest. A template that comes back gets its old revision, with a new number. Used by StatefulSets and DaemonSets.
  */
+import { compareText } from '../../../base/text-order.js';
 import { conflict, isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, type KubeObject } from '../../../api/object.js';
 import { CONTROLLERREVISIONS, type ResourceRef } from '../../../api/resource.js';
@@ -48,8 +49,8 @@ const isOf = (revision: ControllerRevision, template: PodTemplateSpec | undefine
 export function byNumber(a: ControllerRevision, b: ControllerRevision): number {
   return (
     a.revision - b.revision ||
-    (a.metadata.creationTimestamp ?? '').localeCompare(b.metadata.creationTimestamp ?? '') ||
-    (a.metadata.name ?? '').localeCompare(b.metadata.name ?? '')
+    compareText(a.metadata.creationTimestamp, b.metadata.creationTimestamp) ||
+    compareText(a.metadata.name, b.metadata.name)
   );
 }
 

@@ -1,4 +1,5 @@
 /** What a DaemonSet needs: pods to create on nodes, pods to delete, and its status. Pure. */
+import { compareText } from '../../../base/text-order.js';
 import type { DaemonSet, DaemonSetStatus } from '../../../api/types/apps-v1.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import type { IntOrString } from '../../../api/types/machinery.js';
@@ -59,8 +60,8 @@ function byAge(a: Pod, b: Pod): number {
   const bound = ({ spec }: Pod) => (spec?.nodeName ? 0 : 1);
   return (
     bound(a) - bound(b) ||
-    (a.metadata.creationTimestamp ?? '').localeCompare(b.metadata.creationTimestamp ?? '') ||
-    (a.metadata.name ?? '').localeCompare(b.metadata.name ?? '')
+    compareText(a.metadata.creationTimestamp, b.metadata.creationTimestamp) ||
+    compareText(a.metadata.name, b.metadata.name)
   );
 }
 

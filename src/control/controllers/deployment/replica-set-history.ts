@@ -1,4 +1,5 @@
 /** Which ReplicaSets of a Deployment are new and old, their revisions and their names. Pure. */
+import { compareText } from '../../../base/text-order.js';
 import { parseInt64 } from '../../../api/int64.js';
 import type { Deployment, ReplicaSet } from '../../../api/types/apps-v1.js';
 import type { PodTemplateSpec } from '../../../api/types/core-v1.js';
@@ -26,8 +27,8 @@ const NOT_INHERITED: ReadonlySet<string> = new Set([
 /** Oldest first; ties by name, so that the order is the same on every peer. */
 export function byAge(a: ReplicaSet, b: ReplicaSet): number {
   return (
-    (a.metadata.creationTimestamp ?? '').localeCompare(b.metadata.creationTimestamp ?? '') ||
-    (a.metadata.name ?? '').localeCompare(b.metadata.name ?? '')
+    compareText(a.metadata.creationTimestamp, b.metadata.creationTimestamp) ||
+    compareText(a.metadata.name, b.metadata.name)
   );
 }
 

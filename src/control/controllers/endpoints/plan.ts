@@ -1,4 +1,5 @@
 /** The Endpoints object of a Service, in upstream's canonical form: one subset per set of ports, everything sorted. Pure. */
+import { compareText } from '../../../base/text-order.js';
 import type {
   EndpointAddress,
   EndpointPort,
@@ -95,9 +96,7 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] | undefined {
       },
     ];
   });
-  return ports.length > 0
-    ? ports.sort((a, b) => (a.name ?? '').localeCompare(b.name ?? '') || a.port - b.port)
-    : undefined;
+  return ports.length > 0 ? ports.sort((a, b) => compareText(a.name, b.name) || a.port - b.port) : undefined;
 }
 
 function addressOf(service: Service, pod: Pod, ip: string): EndpointAddress {
@@ -111,5 +110,5 @@ function addressOf(service: Service, pod: Pod, ip: string): EndpointAddress {
 }
 
 function byAddress(a: EndpointAddress, b: EndpointAddress): number {
-  return a.ip.localeCompare(b.ip) || (a.targetRef?.uid ?? '').localeCompare(b.targetRef?.uid ?? '');
+  return compareText(a.ip, b.ip) || compareText(a.targetRef?.uid, b.targetRef?.uid);
 }

@@ -2,6 +2,7 @@
  * Removes pods that nobody else removes: of nodes that no longer exist, being deleted without ever having had a node, and
  * finished ones beyond a number.
  */
+import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { NODES, PODS } from '../../../api/resource.js';
@@ -48,7 +49,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     if (surplus <= 0) return [];
     const created = ({ metadata }: Pod) => metadata.creationTimestamp ?? '';
     const evicted = ({ status }: Pod) => Number(status?.reason === 'Evicted');
-    return finished.sort((a, b) => evicted(b) - evicted(a) || created(a).localeCompare(created(b))).slice(0, surplus);
+    return finished.sort((a, b) => evicted(b) - evicted(a) || compareText(created(a), created(b))).slice(0, surplus);
   }
 
   async function orphaned(all: readonly Pod[]): Promise<Pod[]> {

@@ -1,4 +1,5 @@
 /** Which pods a ReplicaSet gives up first, in upstream's order (`ActivePodsWithRanks`). Pure. */
+import { compareText } from '../../../base/text-order.js';
 import type { DeepReadonly } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { isPodReady, maxRestarts, readySinceMs } from '../pod-state.js';
@@ -42,7 +43,7 @@ function compare(a: ReadonlyPod, b: ReadonlyPod, rank: (pod: ReadonlyPod) => num
     (ready ? ageBucket(readySinceMs(a), nowMs) - ageBucket(readySinceMs(b), nowMs) : 0) ||
     maxRestarts(b) - maxRestarts(a) ||
     ageBucket(createdMs(a), nowMs) - ageBucket(createdMs(b), nowMs) ||
-    text(a.metadata.uid).localeCompare(text(b.metadata.uid))
+    compareText(text(a.metadata.uid), text(b.metadata.uid))
   );
 }
 

@@ -1,5 +1,6 @@
 /** What images say of themselves: indexes of several platforms, manifests, configurations (OCI image specification, and Docker's older words). */
 import { createHash } from 'node:crypto';
+import { compareText } from '../../../base/text-order.js';
 import type { Content } from './content.js';
 import type { Descriptor } from './api.js';
 
@@ -50,7 +51,7 @@ export const isIndex = ({ mediaType }: Pick<Descriptor, 'mediaType'>): boolean =
 /** The one for a platform: of several variants the highest, as they come. Undefined when there is none. */
 export function choose({ manifests }: Index, { os, architecture }: Platform): Listed | undefined {
   const fitting = manifests.filter(({ platform }) => platform?.os === os && platform.architecture === architecture);
-  return fitting.toSorted((a, b) => (b.platform?.variant ?? '').localeCompare(a.platform?.variant ?? ''))[0];
+  return fitting.toSorted((a, b) => compareText(b.platform?.variant, a.platform?.variant))[0];
 }
 
 /** Node.js' word for this machine's processor in images' words. */
