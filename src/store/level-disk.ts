@@ -13,7 +13,7 @@ import { ClassicLevel } from 'classic-level';
 import { systemClock, type Clock } from '../base/clock.js';
 import { deferred, type Deferred } from '../base/deferred.js';
 import { WorkSlices } from '../base/work-slices.js';
-import { DiskCorrupt, type Disk, type DiskOperation } from './disk.js';
+import { DiskCorrupt, DiskUnavailable, type Disk, type DiskOperation } from './disk.js';
 import { isNoRoom, plainError } from './level/errors.js';
 import { checkFiles } from './level/files.js';
 import { LARGE_BATCH_BYTES, writeLargeBatch } from './level/large-batch.js';
@@ -49,6 +49,9 @@ const CACHE_BYTES = 256 * 1024;
 const NO_KEY = '\0';
 /** Operations handed over in one go, time permitting: frames wait for this batch, also during its pauses. */
 const SLICE_OPERATIONS = 2_000;
+
+/** LevelDB shares an open store with whoever in this process asks for it, which only the thread of a large batch may. */
+const opened = new Set<string>();
 
 export class LevelDisk implements Disk {
   private level: ClassicLevel<string, Uint8Array> | undefined;
@@ -214,6 +217,8 @@ export class LevelDisk implements Disk {
   }
 
   private async openLevel(): Promise<void> {
+    if (opened.has(this.path)) throw new DiskUnavailable(`${this.path} is in use by this process already`);
+    opened.add(this.path);
     // Made here: it begins to open by itself.
     const level = new ClassicLevel<string, Uint8Array>(this.path, { keyEncoding: 'utf8', valueEncoding: 'view' });
     try {
@@ -226,6 +231,7 @@ export class LevelDisk implements Disk {
         writeBufferSize: this.buffer.ownLimitBytes,
       });
     } catch (error) {
+      opened.delete(this.path);
       throw plainError(this.path, error);
     }
     this.level = level;
@@ -236,7 +242,7 @@ export class LevelDisk implements Disk {
     const { level } = this;
     this.level = undefined;
     await this.emptying;
-    await level?.close();
+    await level?.close().finally(() => opened.delete(this.path));
   }
 
   private async readCount(): Promise<number> {

@@ -421,7 +421,7 @@ describe('the disk on LevelDB', () => {
     const disk = new LevelDisk(path);
     await disk.open();
     await disk.write([{ type: 'put', key: 'a', value: text('a') }], { sync: true });
-    await assert.rejects(new LevelDisk(path).open(), /is in use by another process/);
+    await assert.rejects(new LevelDisk(path).open(), /is in use by this process already/);
     await disk.close();
     const manifest = (await readdir(path)).find((name) => name.startsWith('MANIFEST')) as string;
     await truncate(join(path, manifest), 3);
