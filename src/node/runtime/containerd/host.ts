@@ -6,9 +6,7 @@ import type { Host } from './specification.js';
 /** Profiles that other engines bring along for containers in general. */
 const APPARMOR = ['cri-containerd.apparmor.d', 'docker-default'];
 
-export type HostFacts = Host & { readonly capabilities: number };
-
-export async function readHost(): Promise<HostFacts> {
+export async function readHost(): Promise<Host> {
   const read = (path: string) => readFile(path, 'utf8').catch(() => '');
   const profiles = (await read('/sys/kernel/security/apparmor/profiles')).split('\n').map((line) => line.split(' ')[0]);
   const isOnlyVersion2 = (await read('/sys/fs/cgroup/cgroup.controllers')) !== '';
@@ -21,6 +19,6 @@ export async function readHost(): Promise<HostFacts> {
     bySystemd: hasSystemd && isOnlyVersion2,
     hidesGroups: isOnlyVersion2,
     appArmor: APPARMOR.find((name) => profiles.includes(name)),
-    capabilities: (Number(await read('/proc/sys/kernel/cap_last_cap')) || 40) + 1,
+    capabilities: BigInt(`0x${/^CapBnd:\s*([\da-f]+)$/m.exec(await read('/proc/self/status'))?.[1] ?? 0}`),
   };
 }

@@ -15,12 +15,12 @@ import { alreadyExists, isNotFound, type ContainerdClient } from './client.js';
 import { extensionsOf, SCOPE_LABEL, type Containers, type Facts, type Known } from './containers.js';
 import { devicesAt } from './devices.js';
 import { makeFifos } from './fifos.js';
-import type { HostFacts } from './host.js';
 import type { ContainerdImages } from './images.js';
 import { logWriterProgram } from './log-writer.js';
 import { ownPlatform } from './manifests.js';
 import { OciProgram, SPEC_TYPE } from './oci-program.js';
-import { argumentsOf, containerSpecification, sandboxSpecification, type Place } from './specification.js';
+import { checkPropagation } from './propagation.js';
+import { argumentsOf, containerSpecification, sandboxSpecification, type Host, type Place } from './specification.js';
 import { discardTask } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
 import { findUser, type ContainerUser } from './users.js';
@@ -56,7 +56,7 @@ export interface Joined {
 }
 
 export class Launcher {
-  private host: HostFacts | undefined;
+  private host: Host | undefined;
   private readonly users = new Map<string, ContainerUser>();
   private readonly program: OciProgram;
 
@@ -82,7 +82,7 @@ export class Launcher {
     }
   }
 
-  async prepare(host: HostFacts): Promise<void> {
+  async prepare(host: Host): Promise<void> {
     this.host = host;
     const { architecture } = ownPlatform();
     const [pause, logs] = [pauseProgram(architecture), logWriterProgram(architecture)];
@@ -135,6 +135,7 @@ export class Launcher {
     if (args.length === 0) throw new RuntimeError('ERR_CREATE_CONTAINER', 'no command specified');
     const folder = await containers.records.make(id);
     try {
+      await checkPropagation(config.mounts);
       const rootfs = await this.fileSystem(id, image.snapshot, image.id);
       const user = await this.userOf(
         image.snapshot,
@@ -208,7 +209,7 @@ export class Launcher {
     return sandboxSpecification(id, { ...about, ...shares, dns }, this.sandboxRoot, this.hostFacts());
   }
 
-  private hostFacts(): HostFacts {
+  private hostFacts(): Host {
     if (!this.host) throw new RuntimeError('ERR_RUNTIME_UNREACHABLE', 'containerd has not answered yet');
     return this.host;
   }

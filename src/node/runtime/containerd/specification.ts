@@ -14,6 +14,8 @@ export interface Host {
   readonly hidesGroups?: boolean;
   /** The kernel's profile for containers without one of their own; absent where it has none. */
   readonly appArmor?: string | undefined;
+  /** A bit for each that the machine has to give: root of a virtual machine or a container may lack some, and nothing starts that asks for those. */
+  readonly capabilities: bigint;
 }
 
 export interface Namespace {
@@ -92,9 +94,9 @@ const capabilityOf = (name: string): string => `CAP_${name.toUpperCase().replace
 
 export function capabilitiesOf(
   { privileged, addCapabilities, dropCapabilities }: ContainerConfig,
-  known: number,
+  available: Host['capabilities'],
 ): string[] {
-  const all = ALL_CAPABILITIES.slice(0, known);
+  const all = ALL_CAPABILITIES.filter((_, bit) => (available >> BigInt(bit)) & 1n);
   if (privileged) return all;
   const [add, drop] = [addCapabilities.map(capabilityOf), dropCapabilities.map(capabilityOf)];
   const begun = add.includes('CAP_ALL') ? all : drop.includes('CAP_ALL') ? [] : CAPABILITIES;
@@ -228,7 +230,7 @@ export function containerSpecification(
   image: ImageConfig,
   place: Place,
   { args, user, devices }: Program,
-  host: Host & { readonly capabilities: number },
+  host: Host,
 ): object {
   const { privileged } = config;
   const capabilities = capabilitiesOf(config, host.capabilities);

@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict';
-import { containerSpecification, type Place } from '../../../../../src/node/runtime/containerd/specification.js';
+import {
+  capabilitiesOf,
+  containerSpecification,
+  type Place,
+} from '../../../../../src/node/runtime/containerd/specification.js';
 import { defaultProfile, readProfile } from '../../../../../src/node/runtime/containerd/seccomp.js';
 import type { ContainerConfig } from '../../../../../src/node/runtime/runtime.js';
 
@@ -33,7 +37,7 @@ const config: ContainerConfig = {
 const place: Place = { hostname: 'p', hostNetwork: false, hostPid: false, hostIpc: false, sysctls: {}, files: [] };
 const image = { os: 'linux', architecture: 'amd64', config: { Env: ['PATH=/image', 'LANG=C'], WorkingDir: '/srv' } };
 const root = { uid: 0, gid: 0, additionalGids: [] };
-const host = { lowestOomScore: -500, bySystemd: false, capabilities: 41 };
+const host = { lowestOomScore: -500, bySystemd: false, capabilities: 2n ** 41n - 1n };
 
 interface Spec {
   readonly process: {
@@ -84,6 +88,15 @@ describe('what containerd is told of a container', () => {
     assert.equal(granted({ addCapabilities: ['ALL'] }).length, 41);
     assert.equal(granted({ addCapabilities: ['ALL'], dropCapabilities: ['SYS_ADMIN'] }).length, 40);
     assert.equal(granted({ privileged: true }).length, 41);
+  });
+
+  it('takes all capabilities for those that the machine has to give', () => {
+    const withoutResource = host.capabilities - 2n ** 24n;
+    for (const change of [{ privileged: true }, { addCapabilities: ['ALL'] }]) {
+      const granted = capabilitiesOf({ ...config, ...change }, withoutResource);
+      assert.equal(granted.length, 40);
+      assert.ok(!granted.includes('CAP_SYS_RESOURCE'));
+    }
   });
 
   it('gives none of them to whoever is not root', () => {
