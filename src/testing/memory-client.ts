@@ -6,12 +6,10 @@
  * concurrent calls are ordered by when they were made. Returned objects are deep-frozen and shared.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { applyPatch, type Operation } from 'rfc6902';
 import { rfc3339, type Clock } from '../base/clock.js';
 import { safeSuffix, uuid, type Random } from '../base/random.js';
 import {
   alreadyExists,
-  ApiError,
   badRequest,
   conflict,
   expired,
@@ -19,6 +17,7 @@ import {
   notFound,
   OPTIMISTIC_LOCK_TEXT,
 } from '../api/errors.js';
+import { applyJsonPatch } from '../api/patch/json.js';
 import { keyOf, type KubeObject } from '../api/object.js';
 import { apiVersionOf, groupResourceOf, type ResourceRef } from '../api/resource.js';
 import type { Binding, Namespace, Pod } from '../api/types/core-v1.js';
@@ -208,9 +207,7 @@ export class MemoryClient implements Client {
     const changed = structuredClone(this.present(resource, namespace, name));
     if (type === 'apply') throw badRequest('MemoryClient has no server-side apply');
     if (type === 'json') {
-      const failure = applyPatch(changed, patch as Operation[]).find((error) => error !== null);
-      if (failure) throw new ApiError(422, 'Invalid', failure.message);
-      return this.write(resource, namespace, name, changed, options?.subresource) as T;
+      return this.write(resource, namespace, name, applyJsonPatch(changed, patch), options?.subresource) as T;
     }
     const merged = mergePatch(changed, patch, type === 'strategic') as KubeObject;
     return this.write(resource, namespace, name, merged, options?.subresource) as T;

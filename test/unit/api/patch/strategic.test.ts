@@ -191,4 +191,42 @@ describe('JSON patch', () => {
     assert.throws(() => applyJsonPatch(current, {}), { code: 400 });
     assert.throws(() => applyJsonPatch(current, [{ op: 'add', path: '/__proto__/x', value: 1 }]), { code: 422 });
   });
+
+  const patched = (operation: object) => applyJsonPatch<object>({ list: [1, 2], map: { a: 1 } }, [operation]);
+
+  it('takes the liberties of Kubernetes', () => {
+    const cases: [object, object][] = [
+      [{ op: 'replace', path: '/map/b', value: 2 }, { map: { a: 1, b: 2 } }],
+      [{ op: 'replace', path: '/map/a' }, { map: { a: null } }],
+      [{ op: 'test', path: '/map/b', value: null }, {}],
+      [{ op: 'copy', from: '/map/b', path: '/map/a' }, { map: { a: null } }],
+      [{ op: 'replace', path: '/list/-1', value: 3 }, { list: [1, 3] }],
+      [{ op: 'remove', path: '/list/-2' }, { list: [2] }],
+      [{ op: 'add', path: '/list/-1', value: 3 }, { list: [1, 2, 3] }],
+      [{ op: 'add', path: '/list/-3', value: 3 }, { list: [3, 1, 2] }],
+      [{ op: 'copy', from: '/list/-1', path: '/map/a' }, { map: { a: 2 } }],
+    ];
+    for (const [operation, changed] of cases) {
+      assert.deepEqual(patched(operation), { list: [1, 2], map: { a: 1 }, ...changed }, JSON.stringify(operation));
+    }
+    assert.deepEqual(patched({ op: 'replace', path: '', value: { b: 1 } }), { b: 1 });
+  });
+
+  it('takes no others', () => {
+    for (const operation of [
+      { op: 'replace', path: '/none/b', value: 2 },
+      { op: 'replace', path: '/map/a/b', value: 2 },
+      { op: 'replace', path: '/list/2', value: 2 },
+      { op: 'replace', path: '/list/-', value: 2 },
+      { op: 'replace', path: '/list/length', value: 0 },
+      { op: 'replace', path: '', value: 1 },
+      { op: 'remove', path: '/list/-3' },
+      { op: 'add', path: '/list/-4', value: 3 },
+      { op: 'test', path: '/map/a', value: null },
+      { op: 'test', path: '/none/b', value: null },
+      { op: 'move', from: '/map/b', path: '/map/a' },
+    ]) {
+      assert.throws(() => patched(operation), { code: 422 }, JSON.stringify(operation));
+    }
+  });
 });
