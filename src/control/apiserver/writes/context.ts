@@ -108,6 +108,8 @@ function parsed(context: WriteContext, info: KindInfo): ReturnType<typeof bodyOf
   }
 }
 
+const SNAPSHOT_GROUPS = new Set(['snapshot.storage.k8s.io', 'groupsnapshot.storage.k8s.io']);
+
 const SUMMARY_BYTES = 30;
 const OPENING_BRACE = 0x7b;
 
@@ -119,10 +121,14 @@ function summaryOf(data: Uint8Array): string {
 
 /**
  * Custom resources may hold any integer, and everything here holds numbers as JavaScript does. One that would come out changed is
- * refused: an identifier that is off by one does harm later, and where nobody looks.
+ * refused: an identifier that is off by one does harm later, and where nobody looks. The only such integer of snapshots is
+ * a time in nanoseconds, which drivers' sidecars cannot write otherwise: it is rounded, by less than a microsecond.
  */
-export function requireExact({ custom }: Pick<ResourceInfo, 'custom'>, { inexact }: Pick<ParsedBody, 'inexact'>): void {
-  if (!custom || inexact === undefined) return;
+export function requireExact(
+  { custom, group }: Pick<ResourceInfo, 'custom' | 'group'>,
+  { inexact }: Pick<ParsedBody, 'inexact'>,
+): void {
+  if (!custom || inexact === undefined || SNAPSHOT_GROUPS.has(group)) return;
   throw badRequest(
     `the integer ${inexact} cannot be kept exactly: beyond ±${Number.MAX_SAFE_INTEGER} write it as a text, or round it`,
   );
