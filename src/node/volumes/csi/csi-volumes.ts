@@ -18,7 +18,7 @@ import type { Command } from '../../../base/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, needsAttachment } from '../../../api/storage/attachments.js';
-import { capacityOf, grantedOf } from '../../../api/storage/claims.js';
+import { capacityOf } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod, Volume } from '../../../api/types/core-v1.js';
 import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -41,6 +41,7 @@ import {
   type SecretRef,
 } from './csi-requests.js';
 import type { CsiDriver, DriverRegistry } from './driver-registry.js';
+import { statusWhenExpanded } from './expansion.js';
 
 export interface CsiVolumesDeps {
   readonly client: Client;
@@ -267,8 +268,8 @@ export class CsiVolumes {
       resourceVersion: '0',
     });
     const claim = items.find(({ metadata }) => metadata.uid === uid);
-    const pending = claim?.status?.conditions?.some(({ type }) => type === 'FileSystemResizePending');
-    if (!claim || !pending || grantedOf(claim).compare(capacityOf(present)) >= 0) return;
+    const status = claim && statusWhenExpanded(claim, present);
+    if (!status) return;
     if (driver.can.expand) {
       await callDriver(clock, driver.endpoint, METHODS.expand, {
         volumeId: volume.handle,
@@ -279,14 +280,7 @@ export class CsiVolumes {
         secrets: await this.secret(volume.secrets.expand),
       });
     }
-    const storage = present.spec?.capacity?.['storage'] ?? '0';
-    const conditions = claim.status?.conditions?.filter(
-      ({ type }) => type !== 'FileSystemResizePending' && type !== 'Resizing',
-    );
-    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
-      ...claim,
-      status: { ...claim.status, capacity: { ...claim.status?.capacity, storage }, conditions: conditions ?? [] },
-    });
+    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
   }
 
   private async secret(ref: SecretRef | undefined): Promise<Readonly<Record<string, string>>> {
