@@ -4,7 +4,10 @@ import type { VolumeLister } from '../volumes/volume-view.js';
 import { OK, refuse, type Filter } from './filter.js';
 
 const ELSEWHERE = refuse('node(s) had volume node affinity conflict', false);
-const NOTHING_TO_BIND = refuse("node(s) didn't find available persistent volumes to bind", false);
+const LACKS = {
+  volume: refuse("node(s) didn't find available persistent volumes to bind", false),
+  room: refuse('node(s) did not have enough free storage', false),
+};
 
 export const volumeBinding = (view: VolumeLister, isAlive: (node: string) => boolean): Filter => ({
   name: 'VolumeBinding',
@@ -22,7 +25,8 @@ export const volumeBinding = (view: VolumeLister, isAlive: (node: string) => boo
     return {
       check: (node) => {
         if (reaches && !reaches(node)) return ELSEWHERE;
-        return open.length === 0 || offerOf(open, node, view, isAlive) ? OK : NOTHING_TO_BIND;
+        const offer = open.length > 0 && offerOf(open, node, view, isAlive);
+        return typeof offer === 'string' ? LACKS[offer] : OK;
       },
     };
   },

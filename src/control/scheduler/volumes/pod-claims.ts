@@ -69,7 +69,7 @@ export interface Offer {
 }
 
 /**
- * Undefined when the node has nothing for one of them.
+ * Or what the node lacks for one of them.
  * @param isAlive whether a node that was selected for a claim may still make its volume.
  */
 export function offerOf(
@@ -77,33 +77,36 @@ export function offerOf(
   node: SelectableNode,
   view: VolumeLister,
   isAlive: (node: string) => boolean,
-): Offer | undefined {
+): Offer | 'volume' | 'room' {
   const matched: { claim: PersistentVolumeClaim; volume: PersistentVolume }[] = [];
   const toMake: PersistentVolumeClaim[] = [];
   const taken = new Set(view.taken);
   const place = { name: node.name, labels: node.labels };
   for (const claim of open) {
     const selected = annotationOf(claim, ANNOTATION.selectedNode);
-    if (selected !== undefined && selected !== node.name && isAlive(selected)) return undefined;
+    if (selected !== undefined && selected !== node.name && isAlive(selected)) return 'volume';
     const volume =
       selected === undefined ? findMatchingVolume(claim, view.volumes.list(), { node: place, taken }) : undefined;
     if (volume) {
       taken.add(volume.metadata.name ?? '');
       matched.push({ claim, volume });
-    } else if (canMake(claim, view, node)) toMake.push(claim);
-    else return undefined;
+      continue;
+    }
+    const storageClass = view.classes.get('', storageClassOf(claim));
+    if (!storageClass || !canMake(storageClass, node)) return 'volume';
+    if (!hasCapacity(claim, storageClass, view, node)) return 'room';
+    toMake.push(claim);
   }
   return { matched, toMake };
 }
 
-function canMake(claim: PersistentVolumeClaim, view: VolumeLister, node: SelectableNode): boolean {
-  const storageClass = view.classes.get('', storageClassOf(claim));
-  if (!storageClass || storageClass.provisioner === 'kubernetes.io/no-provisioner') return false;
+function canMake(storageClass: StorageClass, node: SelectableNode): boolean {
+  if (storageClass.provisioner === 'kubernetes.io/no-provisioner') return false;
   const topologies = storageClass.allowedTopologies ?? [];
   const isAllowed = topologies.some(({ matchLabelExpressions = [] }) =>
     matchLabelExpressions.every(({ key, values }) => values.includes(node.labels[key] ?? '')),
   );
-  return (topologies.length === 0 || isAllowed) && hasCapacity(claim, storageClass, view, node);
+  return topologies.length === 0 || isAllowed;
 }
 
 /** As far as the driver tells what it has where (upstream's storage capacity tracking). */

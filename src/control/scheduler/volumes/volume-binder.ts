@@ -34,7 +34,7 @@ export class VolumeBinder {
     const claims = readPodClaims(pod, this.view);
     if (!claims || 'barred' in claims || claims.open.length === 0) return undefined;
     const offer = offerOf(claims.open, node, this.view, this.isAlive);
-    if (!offer) return { bind: () => Promise.reject(new Error('the volumes of the pod are taken')) };
+    if (typeof offer === 'string') return { bind: () => Promise.reject(new Error('the volumes of the pod are taken')) };
     const names = offer.matched.map(({ volume }) => volume.metadata.name ?? '');
     for (const name of names) this.view.taken.add(name);
     return {

@@ -181,5 +181,9 @@ describe('the scheduler and volumes', () => {
     client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '3Gi', { storageClassName: 'disks' }));
     client.seed<Pod>(PODS, podWith('web', 'data'));
     await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] === 'b');
+    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('huge', '3Ti', { storageClassName: 'disks' }));
+    client.seed<Pod>(PODS, podWith('greedy', 'huge'));
+    await until('the other says why', () => refusal('greedy') !== undefined);
+    assert.match(refusal('greedy') ?? '', /2 node\(s\) did not have enough free storage\./);
   });
 });
