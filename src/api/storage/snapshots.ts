@@ -68,4 +68,8 @@ export interface VolumeSnapshotContent extends KubeObject {
 export const CONTENT_FINALIZER = 'snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection';
 /** Holds a snapshot until its content is dealt with. */
 export const SNAPSHOT_FINALIZER = 'snapshot.storage.kubernetes.io/volumesnapshot-bound-protection';
+/** Holds a claim while a snapshot of it is taken. */
+export const SOURCE_FINALIZER = 'snapshot.storage.kubernetes.io/pvc-as-source-protection';
+/** On a content whose snapshot leaves: a driver's sidecar lets go of no content without it. */
+export const BEING_DELETED = 'snapshot.storage.kubernetes.io/volumesnapshot-being-deleted';
 export const DEFAULT_SNAPSHOT_CLASS = 'snapshot.storage.kubernetes.io/is-default-class';

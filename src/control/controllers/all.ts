@@ -56,7 +56,11 @@ import { ttlAfterFinishedController } from './ttlafterfinished/controller.js';
 import { statefulSetController, type StatefulSetOptions } from './statefulset/controller.js';
 import { validatingAdmissionPolicyStatusController } from './validatingadmissionpolicystatus/controller.js';
 import { snapshotDefinitionsController, volumeSnapshotController } from './volumesnapshot/controller.js';
-import { claimProtectionController, volumeProtectionController } from './volumeprotection/controller.js';
+import {
+  claimProtectionController,
+  snapshotSourceProtectionController,
+  volumeProtectionController,
+} from './volumeprotection/controller.js';
 
 export interface ControllersOptions
   extends
@@ -187,6 +191,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     volumeSnapshotController(deps),
     ephemeralVolumeController(deps),
     claimProtectionController(deps),
+    snapshotSourceProtectionController(deps),
     volumeProtectionController(deps),
     ...(options.podAutoscaler ? [podAutoscalerController(deps, options.podAutoscaler)] : []),
     podGcController(deps, options.podGc),

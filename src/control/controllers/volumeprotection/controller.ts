@@ -1,6 +1,6 @@
 /**
- * Keeps claims that pods use, and volumes that claims are bound to, until they are not used any more (the controllers of the
- * admission plugin StorageObjectInUseProtection). Objects from before the protection get its finalizer here.
+ * Keeps claims that pods or unfinished snapshots use, and volumes that claims are bound to, until they are not used any more (the controllers
+ * of the admission plugin StorageObjectInUseProtection). Objects from before the protection get its finalizer here.
  *
  * A claim is released only after a consistent list of its namespace's pods: a cache may not know the newest one yet.
  */
@@ -8,6 +8,7 @@ import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../../api/resource.js';
 import { claimNamesOf } from '../../../api/storage/claims.js';
+import { SOURCE_FINALIZER, VOLUMESNAPSHOTS, type VolumeSnapshot } from '../../../api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -70,6 +71,44 @@ export function claimProtectionController(deps: SharedDeps): Controller {
     if (!claim || !isDue(claim, CLAIM_FINALIZER)) return;
     if (isLeaving(claim) && (await isUsed(namespace, name))) return;
     await setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, CLAIM_FINALIZER, !isLeaving(claim));
+  }
+  return controller;
+}
+
+/** One that could not even begin holds nothing. */
+const isBeingTaken = (snapshot: VolumeSnapshot) => {
+  const { readyToUse, error, boundVolumeSnapshotContentName } = snapshot.status ?? {};
+  return !isLeaving(snapshot) && !readyToUse && (!error || boundVolumeSnapshotContentName !== undefined);
+};
+
+/** A snapshot does not wait for this: claims of StatefulSets change only where a majority is, and can be deleted only there. */
+export function snapshotSourceProtectionController(deps: SharedDeps): Controller {
+  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+  const snapshots = deps.informers.of<VolumeSnapshot>(VOLUMESNAPSHOTS);
+  const controller = new Controller(deps, {
+    name: 'snapshotsourceprotection',
+    waitFor: [claims, snapshots],
+    reconcile,
+  });
+  const wake = ({ metadata, spec }: VolumeSnapshot) => {
+    const name = spec.source.persistentVolumeClaimName;
+    if (name !== undefined) controller.queue.add(`${metadata.namespace}/${name}`);
+  };
+  snapshots.addHandler({ onUpsert: wake, onDelete: wake });
+  claims.addHandler({
+    onUpsert: (claim) => {
+      if (isProtected(claim, SOURCE_FINALIZER)) controller.queue.add(keyOf(claim));
+    },
+  });
+
+  async function reconcile(key: string): Promise<void> {
+    const { namespace, name } = splitKey(key);
+    const claim = claims.get(namespace, name);
+    const isSource = snapshots
+      .list(namespace)
+      .some((one) => one.spec.source.persistentVolumeClaimName === name && isBeingTaken(one));
+    if (!claim || isSource === isProtected(claim, SOURCE_FINALIZER) || (isSource && isLeaving(claim))) return;
+    await setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, SOURCE_FINALIZER, isSource);
   }
   return controller;
 }

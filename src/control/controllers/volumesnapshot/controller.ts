@@ -4,6 +4,8 @@ import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { DEFINITIONS } from '../../../api/customresources/status.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
 import {
+  BEING_DELETED,
+  CONTENT_FINALIZER,
   SNAPSHOT_FINALIZER,
   VOLUMESNAPSHOTCLASSES,
   VOLUMESNAPSHOTCONTENTS,
@@ -79,12 +81,13 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
     if (!snapshot) return;
     const step = planSnapshot(snapshot, {
       claim: (wanted) => claims.get(namespace, wanted),
+      claims: () => claims.list(namespace),
       volume: (wanted) => volumes.get('', wanted),
       content: (wanted) => contents.get('', wanted),
       classes: () => classes.list(),
     });
     await execute(snapshot, step);
-    if (step.type === 'fail') return { requeueAfterMs: WAIT_MS };
+    if (step.type === 'fail' || step.type === 'in-use') return { requeueAfterMs: WAIT_MS };
   }
 
   async function execute(snapshot: VolumeSnapshot, step: SnapshotStep): Promise<void> {
@@ -104,6 +107,14 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
           client.update(VOLUMESNAPSHOTS, { ...snapshot, metadata: { ...metadata, finalizers: others } }),
         );
         return;
+      case 'in-use':
+        events.event(snapshot, 'Warning', 'SnapshotDeletePending', 'Snapshot is being used to restore a PVC');
+        return;
+      case 'mark-content': {
+        const patch = { metadata: { annotations: { [BEING_DELETED]: 'yes' } } };
+        await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name ?? '', 'merge', patch));
+        return;
+      }
       case 'delete-content':
         await unlessGone(client.delete(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name ?? ''));
         return;
@@ -128,12 +139,17 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
         );
         return;
       case 'claim-content': {
-        const { spec } = step.content;
+        const { metadata: own, spec } = step.content;
+        const finalizers = [...new Set([...(own.finalizers ?? []), CONTENT_FINALIZER])];
         const volumeSnapshotRef = {
           ...spec.volumeSnapshotRef,
           ...(metadata.uid === undefined ? {} : { uid: metadata.uid }),
         };
-        await client.update(VOLUMESNAPSHOTCONTENTS, { ...step.content, spec: { ...spec, volumeSnapshotRef } });
+        await client.update(VOLUMESNAPSHOTCONTENTS, {
+          ...step.content,
+          metadata: own.deletionTimestamp ? own : { ...own, finalizers },
+          spec: { ...spec, volumeSnapshotRef },
+        });
         return;
       }
       case 'show':

@@ -4,7 +4,8 @@
  *
  * | snapshot | next |
  * |---|---|
- * | leaves, its content is there and is to go with it | the content is deleted |
+ * | leaves while a claim waits to be made from it | stays |
+ * | leaves, its content is there | the content is told so, and deleted if it is to go with it |
  * | leaves, and no content holds it | let go |
  * | of a claim that is bound to a volume whose driver has a class | its content is made |
  * | meant for a content that is meant for it | bound to that |
@@ -16,19 +17,24 @@ import { newestDefault } from '../../../api/default-object.js';
 import { Quantity } from '../../../api/quantity.js';
 import { isFullyBound } from '../../../api/storage/claims.js';
 import {
+  BEING_DELETED,
   CONTENT_FINALIZER,
   DEFAULT_SNAPSHOT_CLASS,
   SNAPSHOT_FINALIZER,
+  VOLUMESNAPSHOTS,
   type VolumeSnapshot,
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import { secretAnnotations } from './secret.js';
 
 export type SnapshotStep =
   | { readonly type: 'none' }
   | { readonly type: 'protect' }
   | { readonly type: 'release' }
+  | { readonly type: 'in-use' }
+  | { readonly type: 'mark-content'; readonly content: VolumeSnapshotContent }
   | { readonly type: 'delete-content'; readonly content: VolumeSnapshotContent }
   | { readonly type: 'classify'; readonly className: string }
   | { readonly type: 'create-content'; readonly content: VolumeSnapshotContent }
@@ -38,6 +44,8 @@ export type SnapshotStep =
 
 export interface SnapshotView {
   claim(name: string): PersistentVolumeClaim | undefined;
+  /** Those of the snapshot's namespace. */
+  claims(): readonly PersistentVolumeClaim[];
   volume(name: string): PersistentVolume | undefined;
   content(name: string): VolumeSnapshotContent | undefined;
   classes(): readonly VolumeSnapshotClass[];
@@ -56,12 +64,7 @@ export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): Snap
   const { metadata, spec } = snapshot;
   const content = view.content(contentNameOf(snapshot));
   const isHeld = metadata.finalizers?.includes(SNAPSHOT_FINALIZER) === true;
-  if (metadata.deletionTimestamp) {
-    if (!isHeld) return { type: 'none' };
-    const goes = content && isMeantFor(content, snapshot) && content.spec.deletionPolicy === 'Delete';
-    if (!goes) return { type: 'release' };
-    return content.metadata.deletionTimestamp ? { type: 'none' } : { type: 'delete-content', content };
-  }
+  if (metadata.deletionTimestamp) return isHeld ? planLeaving(snapshot, content, view) : { type: 'none' };
   if (!isHeld) return { type: 'protect' };
   if (content) {
     if (!isMeantFor(content, snapshot)) return fail(`content ${content.metadata.name} is meant for another snapshot`);
@@ -69,11 +72,33 @@ export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): Snap
     const status = statusFrom(content);
     return isDeepStrictEqual(status, snapshot.status) ? { type: 'none' } : { type: 'show', status };
   }
+  // Another one would have today's data under the name of yesterday's.
+  if (snapshot.status?.boundVolumeSnapshotContentName) return fail('VolumeSnapshotContent is missing');
   const { persistentVolumeClaimName, volumeSnapshotContentName } = spec.source;
   if (volumeSnapshotContentName) return fail(`VolumeSnapshotContent ${volumeSnapshotContentName} not found`);
   return persistentVolumeClaimName === undefined
     ? fail('the source names neither a claim nor a content')
     : planNew(snapshot, persistentVolumeClaimName, view);
+}
+
+function planLeaving(
+  snapshot: VolumeSnapshot,
+  content: VolumeSnapshotContent | undefined,
+  view: SnapshotView,
+): SnapshotStep {
+  if (!content || !isMeantFor(content, snapshot)) return { type: 'release' };
+  const isMarked = content.metadata.annotations?.[BEING_DELETED] !== undefined;
+  if (!isMarked) {
+    const isAwaited = snapshot.status?.readyToUse && view.claims().some((claim) => waitsFor(claim, snapshot));
+    return isAwaited ? { type: 'in-use' } : { type: 'mark-content', content };
+  }
+  if (content.spec.deletionPolicy !== 'Delete') return { type: 'release' };
+  return content.metadata.deletionTimestamp ? { type: 'none' } : { type: 'delete-content', content };
+}
+
+function waitsFor({ spec }: PersistentVolumeClaim, { metadata }: VolumeSnapshot): boolean {
+  const { apiGroup, kind, name } = spec?.dataSourceRef ?? spec?.dataSource ?? {};
+  return !spec?.volumeName && apiGroup === VOLUMESNAPSHOTS.group && kind === 'VolumeSnapshot' && name === metadata.name;
 }
 
 function planNew(snapshot: VolumeSnapshot, claimName: string, view: SnapshotView): SnapshotStep {
@@ -99,11 +124,13 @@ function planNew(snapshot: VolumeSnapshot, claimName: string, view: SnapshotView
   if (snapshotClass.driver !== driver) {
     return fail(`the snapshot class ${named} is for ${snapshotClass.driver}, and the volume is of ${driver}`);
   }
+  const annotations = secretAnnotations(snapshotClass, snapshot, contentNameOf(snapshot));
+  if (typeof annotations === 'string') return fail(annotations);
   const { namespace, name, uid } = metadata;
   const content: VolumeSnapshotContent = {
     apiVersion: 'snapshot.storage.k8s.io/v1',
     kind: 'VolumeSnapshotContent',
-    metadata: { name: contentNameOf(snapshot), finalizers: [CONTENT_FINALIZER] },
+    metadata: { name: contentNameOf(snapshot), finalizers: [CONTENT_FINALIZER], ...(annotations && { annotations }) },
     spec: {
       deletionPolicy: snapshotClass.deletionPolicy,
       driver,

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { PODS } from '../../../../../src/api/resource.js';
+import { VOLUMESNAPSHOTS, type VolumeSnapshot } from '../../../../../src/api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../../../src/api/types/core-v1.js';
 import {
   claimProtectionController,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
+  snapshotSourceProtectionController,
   volumeProtectionController,
 } from '../../../../../src/control/controllers/volumeprotection/controller.js';
 import { harness, type Harness } from '../harness.js';
@@ -43,6 +45,29 @@ describe('the protection of volumes in use', () => {
     await h.clock.advance(1000);
     assert.equal(claims().length, 0);
   });
+
+  const endings: Record<string, (snapshot: VolumeSnapshot) => Promise<unknown>> = {
+    'is ready': (snapshot) => h.client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: { readyToUse: true } }),
+    'cannot begin': (snapshot) =>
+      h.client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: { error: { message: 'no class' } } }),
+    'is deleted': () => h.client.delete(VOLUMESNAPSHOTS, 'ns', 'last'),
+  };
+  for (const [what, end] of Object.entries(endings)) {
+    it(`keeps a claim until its snapshot ${what}`, async () => {
+      await h.client.create(PERSISTENTVOLUMECLAIMS, claim());
+      const snapshot = await h.client.create<VolumeSnapshot>(VOLUMESNAPSHOTS, {
+        metadata: { namespace: 'ns', name: 'last' },
+        spec: { source: { persistentVolumeClaimName: 'data' } },
+      });
+      await h.run(snapshotSourceProtectionController(h));
+      await h.client.delete(PERSISTENTVOLUMECLAIMS, 'ns', 'data');
+      await h.clock.advance(1000);
+      assert.equal(claims().length, 1);
+      await end(snapshot);
+      await h.clock.advance(1000);
+      assert.equal(claims().length, 0);
+    });
+  }
 
   it('does not wait for pods without a node', async () => {
     await h.client.create(PERSISTENTVOLUMECLAIMS, claim([FINALIZER]));

@@ -23,6 +23,7 @@ const snapshot = (spec: Partial<VolumeSnapshot['spec']> = {}, metadata: object =
 });
 const view = (changes: Partial<SnapshotView> = {}): SnapshotView => ({
   claim: (name) => (name === 'data' ? bound : undefined),
+  claims: () => [bound],
   volume: () => made,
   content: () => undefined,
   classes: () => [snapshotClass],
@@ -80,14 +81,55 @@ describe('a VolumeSnapshot', () => {
     }
   });
 
-  it('takes its content along when it goes, unless that is to stay', () => {
-    const leaving = snapshot({}, { deletionTimestamp: '2026-01-01T00:00:00Z' });
+  const leaving = snapshot({}, { deletionTimestamp: '2026-01-01T00:00:00Z' });
+  const stepWith = (content: VolumeSnapshotContent, metadata: object = {}, more: Partial<SnapshotView> = {}) =>
+    planSnapshot(
+      { ...leaving, status: { readyToUse: true } },
+      view({ content: () => ({ ...content, metadata: { ...content.metadata, ...metadata } }), ...more }),
+    ).type;
+
+  it('tells its content when it goes, and takes it along unless that is to stay', () => {
     const content = contentOf(snapshot());
-    assert.equal(planSnapshot(leaving, view({ content: () => content })).type, 'delete-content');
-    const going = { ...content, metadata: { ...content.metadata, deletionTimestamp: '2026-01-01T00:00:00Z' } };
-    assert.equal(planSnapshot(leaving, view({ content: () => going })).type, 'none');
-    assert.equal(planSnapshot(leaving, view()).type, 'release');
     const kept = { ...content, spec: { ...content.spec, deletionPolicy: 'Retain' as const } };
-    assert.equal(planSnapshot(leaving, view({ content: () => kept })).type, 'release');
+    const marked = { annotations: { 'snapshot.storage.kubernetes.io/volumesnapshot-being-deleted': 'yes' } };
+    const going = { deletionTimestamp: '2026-01-01T00:00:00Z' };
+    assert.equal(stepWith(content), 'mark-content');
+    assert.equal(stepWith(content, going), 'mark-content');
+    assert.equal(stepWith(kept), 'mark-content');
+    assert.equal(stepWith(content, marked), 'delete-content');
+    assert.equal(stepWith(content, { ...marked, ...going }), 'none');
+    assert.equal(stepWith(kept, marked), 'release');
+    assert.equal(planSnapshot(leaving, view()).type, 'release');
+  });
+
+  it('stays until the claims that are to be made from it have their volumes', () => {
+    const dataSource = { apiGroup: 'snapshot.storage.k8s.io', kind: 'VolumeSnapshot', name: 's' };
+    const beside = (spec: object) => stepWith(contentOf(snapshot()), {}, { claims: () => [claim('c', '1Gi', spec)] });
+    assert.equal(beside({ dataSource }), 'in-use');
+    assert.equal(beside({ dataSource, volumeName: 'v' }), 'mark-content');
+    assert.equal(beside({ dataSource: { ...dataSource, name: 'other' } }), 'mark-content');
+  });
+
+  it('is not taken anew when its content has gone', () => {
+    const taken = { ...snapshot(), status: { readyToUse: true, boundVolumeSnapshotContentName: 'snapcontent-u' } };
+    assert.deepEqual(planSnapshot(taken, view()), { type: 'fail', message: 'VolumeSnapshotContent is missing' });
+  });
+
+  it('tells the driver’s sidecar which Secret its class names', () => {
+    const step = (name: string, namespace?: string) => {
+      const parameters = {
+        'csi.storage.k8s.io/snapshotter-secret-name': name,
+        ...(namespace ? { 'csi.storage.k8s.io/snapshotter-secret-namespace': namespace } : {}),
+      };
+      const made = planSnapshot(snapshot(), view({ classes: () => [{ ...snapshotClass, parameters }] }));
+      return made.type === 'create-content' ? made.content.metadata.annotations : (made as { message: string }).message;
+    };
+    assert.deepEqual(step('of-${volumesnapshot.name}', '${volumesnapshot.namespace}'), {
+      'snapshot.storage.kubernetes.io/deletion-secret-name': 'of-s',
+      'snapshot.storage.kubernetes.io/deletion-secret-namespace': 'ns',
+    });
+    assert.match(step('key') as string, /must both be given/);
+    assert.match(step('key', '${volumesnapshot.name}') as string, /is not a valid namespace name/);
+    assert.match(step('${other}', 'ns') as string, /is not a valid secret name/);
   });
 });
