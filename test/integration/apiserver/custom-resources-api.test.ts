@@ -339,6 +339,21 @@ describe('custom resources over HTTP', function () {
     }
     for (const i of [0, 99]) assert.equal((await ask('GET', `/apis/many${i}.example.com/v1/things`)).code, 200);
   });
+
+  it('refuses integers that would come out changed, but for the nanoseconds of snapshots', async () => {
+    const store = async (group: string) => {
+      const versions = [version('v1', { type: 'object', properties: { time: { type: 'integer' } } })];
+      const spec = { group, scope: 'Cluster', names: { kind: 'Moment', plural: 'moments' }, versions };
+      const metadata = { name: `moments.${group}`, annotations: { 'api-approved.kubernetes.io': 'unapproved' } };
+      await cluster.client.create<KubeObject>(DEFINITIONS, { metadata, spec });
+      const text = `{"apiVersion":"${group}/v1","kind":"Moment","metadata":{"name":"m"},"spec":{"time":1798224946230898064}}`;
+      return ask('POST', `/apis/${group}/v1/moments`, text);
+    };
+    assert.match((await store('exact.example.com')).body.message, /1798224946230898064 cannot be kept exactly/);
+    const { code, body } = await store('snapshot.storage.k8s.io');
+    assert.equal(code, 201);
+    assert.equal(Math.round(body.spec.time / 1e6), 1_798_224_946_231);
+  });
 });
 
 async function until(test: () => Promise<boolean>): Promise<void> {
