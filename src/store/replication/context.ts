@@ -79,7 +79,7 @@ export const DEFAULT_REPLICA_OPTIONS: ReplicaOptions = {
   framesInFlight: 2,
   window: 64,
   tickMs: 50,
-  restMs: 200,
+  restMs: 250,
   calmMs: 3_000,
   stateMs: 1_000,
   probeMs: 300,
