@@ -1,5 +1,9 @@
-/** JSON Patch (RFC 6902) with the limits, answers and liberties of Kubernetes. */
-import { applyPatch, Pointer, type Operation } from 'rfc6902';
+/**
+ * JSON Patch (RFC 6902) with the limits and answers of Kubernetes, which is laxer than the RFC and its libraries, and whose clients rely on that
+ * (CSI's sidecars do): a member that an object lacks counts as null, so it can be replaced, tested and copied; so does a value that is left out; a
+ * negative index counts from the end.
+ */
+import { sameJson } from '../../base/same-json.js';
 import { ApiError, badRequest } from '../errors.js';
 
 /** Upstream's limit of operations in one patch. */
@@ -7,6 +11,13 @@ export const MAX_JSON_PATCH_OPERATIONS = 10_000;
 
 /** Upstream's limit of what `copy` operations may add, in bytes of JSON: copies of copies grow without bound. */
 export const MAX_JSON_PATCH_COPY_BYTES = 3 * 1024 * 1024;
+
+interface Operation {
+  readonly op: 'add' | 'remove' | 'replace' | 'move' | 'copy' | 'test';
+  readonly path: string;
+  readonly from?: string;
+  readonly value?: unknown;
+}
 
 const OPERATIONS = new Set(['add', 'remove', 'replace', 'move', 'copy', 'test']);
 const WITH_FROM = new Set(['move', 'copy']);
@@ -34,7 +45,7 @@ function checked(patch: unknown): Operation[] {
     if (typeof entry !== 'object' || entry === null)
       throw badRequest('error decoding patch: an operation is not an object');
     const operation = entry as Record<string, unknown>;
-    const op = String(operation['op']);
+    const op = typeof operation['op'] === 'string' ? operation['op'] : 'unknown';
     if (!OPERATIONS.has(op)) throw rejected(new Error(`Unexpected kind: ${op}`));
     if (typeof operation['path'] !== 'string') throw rejected(new Error('operation without a path'));
     if (WITH_FROM.has(op) && typeof operation['from'] !== 'string') throw rejected(new Error(`${op} without from`));
@@ -50,78 +61,80 @@ function checked(patch: unknown): Operation[] {
  * 422 (cannot be applied, a failed `test`).
  */
 export function applyJsonPatch<T>(current: T, patch: unknown): T {
-  const operations = checked(patch);
-  let result = structuredClone(current);
+  const whole: { value: unknown } = { value: structuredClone(current) };
   let copied = 0;
-  for (const operation of structuredClone(operations)) {
-    if (operation.op === 'replace' && operation.path === '') {
-      if (!isContainer(operation.value)) throw rejected(new Error('the whole is replaced by no object'));
-      result = operation.value as T;
-      continue;
+  for (const { op, path, from = '', value = null } of structuredClone(checked(patch))) {
+    if (path === '' && op !== 'test' && (op !== 'replace' || !isContainer(value))) {
+      throw rejected(new Error(`${op} leaves no object`));
     }
-    if (operation.op === 'copy') {
-      copied += JSON.stringify(valueAt(result, operation.from))?.length ?? 0;
+    if (op === 'add') insert(placeOf(whole, path, true), value);
+    else if (op === 'remove') remove(placeOf(whole, path));
+    else if (op === 'replace') assign(placeOf(whole, path), value);
+    else if (op === 'test') {
+      if (!sameJson(valueAt(placeOf(whole, path)), value)) throw rejected(new Error(`testing value ${path} failed`));
+    } else if (op === 'move') {
+      if (path.startsWith(`${from}/`)) throw rejected(new Error(`${from} is moved into itself`));
+      const moved = remove(placeOf(whole, from));
+      insert(placeOf(whole, path, true), moved);
+    } else {
+      const text = JSON.stringify(valueAt(placeOf(whole, from)));
+      copied += text.length;
       if (copied > MAX_JSON_PATCH_COPY_BYTES) {
         throw rejected(new Error(`copies of more than ${MAX_JSON_PATCH_COPY_BYTES} bytes`));
       }
+      insert(placeOf(whole, path, true), JSON.parse(text));
     }
-    const [error] = applied(result, operation);
-    if (error) throw rejected(error);
   }
-  return result;
+  return whole.value as T;
 }
+
+/** A member of an object, which may lack it, or an index of a list. */
+type Place =
+  | { readonly list: unknown[]; readonly index: number }
+  | { readonly object: Record<string, unknown>; readonly key: string };
 
 const isContainer = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
-/**
- * The operation as the RFC would have it. Upstream is laxer, and its clients rely on that (CSI's sidecars do): a member that an object lacks
- * counts as null, so it can be replaced, tested and copied; so does a value that is left out; a negative index counts from the end.
- */
-function strictly(target: unknown, operation: Operation): Operation {
-  const { op } = operation;
-  const { path, lacks } = placeOf(target, operation.path, op === 'add' || op === 'move' || op === 'copy');
-  if (op === 'remove') return { op, path };
-  if (op === 'move' || op === 'copy') {
-    const from = placeOf(target, operation.from, false);
-    return op === 'copy' && from.lacks ? { op: 'add', path, value: null } : { op, path, from: from.path };
-  }
-  const value: unknown = operation.value ?? null;
-  if (op === 'test') return { op, path, value: lacks && value === null ? undefined : value };
-  return { op: lacks ? 'add' : op, path, value };
-}
-
-/** A pointer without negative indices, and whether it names a member that its object lacks. `isGap`: a last index is where to insert. */
-function placeOf(target: unknown, pointer: string, isGap: boolean): { readonly path: string; readonly lacks: boolean } {
-  const { tokens } = Pointer.fromJSON(pointer);
-  let [at, lacks] = [target, false];
-  for (let i = 1; i < tokens.length; i++) {
-    if (!isContainer(at)) throw new Error(`nothing is at ${pointer}`);
-    let token = tokens[i] ?? '';
-    if (Array.isArray(at)) {
-      const inserts = isGap && i === tokens.length - 1;
-      if (/^-\d+$/.test(token)) tokens[i] = token = String(at.length + Number(inserts) + Number(token));
-      const isThere = /^\d+$/.test(token) && Number(token) < at.length + Number(inserts);
-      if (!isThere && !(inserts && token === '-')) throw new Error(`no such index in ${pointer}`);
+/** Only what the document itself holds is followed, never what objects inherit. `isGap`: a last index is where to insert. */
+function placeOf(whole: { value: unknown }, pointer: string, isGap = false): Place {
+  const tokens = pointer.split('/').slice(1);
+  let place: Place = { object: whole, key: 'value' };
+  for (const [i, token] of tokens.entries()) {
+    const at = valueAt(place);
+    if (!isContainer(at)) throw rejected(new Error(`nothing is at ${pointer}`));
+    if (!Array.isArray(at)) {
+      place = { object: at as Record<string, unknown>, key: token.replaceAll('~1', '/').replaceAll('~0', '~') };
+      continue;
     }
-    const has = Object.hasOwn(at, token);
-    lacks = !has && !Array.isArray(at);
-    at = has ? (at as Record<string, unknown>)[token] : undefined;
+    const inserts = isGap && i === tokens.length - 1;
+    const places = at.length + Number(inserts);
+    const told = inserts && token === '-' ? -1 : /^-?\d+$/.test(token) ? Number(token) : places;
+    if (told >= places || told < -places) throw rejected(new Error(`no such index in ${pointer}`));
+    place = { list: at, index: told < 0 ? places + told : told };
   }
-  return { path: new Pointer(tokens).toString(), lacks };
+  return place;
 }
 
-function applied(target: unknown, operation: Operation) {
-  try {
-    return applyPatch(target, [strictly(target, operation)]);
-  } catch (error) {
-    throw rejected(error);
-  }
+function valueAt(place: Place): unknown {
+  if ('list' in place) return place.list[place.index];
+  return Object.hasOwn(place.object, place.key) ? (place.object[place.key] ?? null) : null;
 }
 
-function valueAt(target: unknown, pointer: string): unknown {
-  try {
-    return Pointer.fromJSON(placeOf(target, pointer, false).path).get(target);
-  } catch (error) {
-    throw rejected(error);
-  }
+function assign(place: Place, value: unknown): void {
+  if ('list' in place) place.list[place.index] = value;
+  else place.object[place.key] = value;
+}
+
+function insert(place: Place, value: unknown): void {
+  if ('list' in place) place.list.splice(place.index, 0, value);
+  else assign(place, value);
+}
+
+/** Returns what was there. */
+function remove(place: Place): unknown {
+  if ('list' in place) return place.list.splice(place.index, 1)[0];
+  if (!Object.hasOwn(place.object, place.key)) throw rejected(new Error(`there is no ${place.key} to remove`));
+  const value = valueAt(place);
+  Reflect.deleteProperty(place.object, place.key);
+  return value;
 }

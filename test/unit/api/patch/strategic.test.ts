@@ -212,6 +212,25 @@ describe('JSON patch', () => {
     assert.deepEqual(patched({ op: 'replace', path: '', value: { b: 1 } }), { b: 1 });
   });
 
+  it('moves, and reads the escapes of pointers', () => {
+    const patch = [
+      { op: 'move', from: '/list/0', path: '/list/1' },
+      { op: 'move', from: '/map', path: '/a~1b~01' },
+      { op: 'test', path: '', value: { 'a/b~1': { a: 1 }, list: [2, 1] } },
+    ];
+    assert.deepEqual(applyJsonPatch({ list: [1, 2], map: { a: 1 } }, patch), { list: [2, 1], 'a/b~1': { a: 1 } });
+  });
+
+  it('reaches nothing that objects inherit', () => {
+    const patch = [
+      { op: 'add', path: '/prototype', value: { toString: {} } },
+      { op: 'add', path: '/prototype/toString/marker', value: 1 },
+    ];
+    assert.deepEqual(applyJsonPatch({}, patch), { prototype: { toString: { marker: 1 } } });
+    assert.throws(() => patched({ op: 'add', path: '/map/toString/marker', value: 1 }), { code: 422 });
+    assert.ok(!('marker' in Object.prototype.toString));
+  });
+
   it('takes no others', () => {
     for (const operation of [
       { op: 'replace', path: '/none/b', value: 2 },
@@ -225,6 +244,8 @@ describe('JSON patch', () => {
       { op: 'test', path: '/map/a', value: null },
       { op: 'test', path: '/none/b', value: null },
       { op: 'move', from: '/map/b', path: '/map/a' },
+      { op: 'move', from: '/map', path: '/map/b' },
+      { op: 'remove', path: '' },
     ]) {
       assert.throws(() => patched(operation), { code: 422 }, JSON.stringify(operation));
     }
