@@ -121,7 +121,8 @@ function duplicatesIn(json: string, maxDepth: number): string[] {
 /** So many digits are needed for an integer that a JavaScript number cannot hold. */
 const LONG_NUMBER = /\d{16}/;
 const isInexact = (integer: string) =>
-  BigInt(integer) !== BigInt(Number(integer)) && integer !== String(Number(integer));
+  !Number.isFinite(Number(integer)) ||
+  (BigInt(integer) !== BigInt(Number(integer)) && integer !== String(Number(integer)));
 
 /** Reads **valid** JSON for an integer that would be changed. */
 function inexactIn(json: string): { inexact?: string } {

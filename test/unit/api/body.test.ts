@@ -31,6 +31,7 @@ describe('request bodies', () => {
       `-${id}`,
     ]);
     assert.deepEqual(inexact(`{"a": ${text}, "b": 90071992547409920}`), [undefined, undefined]);
+    assert.equal(parseJsonBody(`{"a": ${'9'.repeat(400)}}`).inexact?.length, 400);
     // What is served can be sent back.
     assert.deepEqual(inexact(JSON.stringify({ nanoseconds: 1_798_224_946_231 * 1e6 })), [undefined, undefined]);
   });
