@@ -19,6 +19,6 @@ export async function readHost(): Promise<Host> {
     bySystemd: hasSystemd && isOnlyVersion2,
     hidesGroups: isOnlyVersion2,
     appArmor: APPARMOR.find((name) => profiles.includes(name)),
-    capabilities: BigInt(`0x${/^CapBnd:\s*([\da-f]+)$/m.exec(await read('/proc/self/status'))?.[1] ?? 0}`),
+    capabilities: BigInt(`0x${/^CapBnd:\s*([\da-f]+)$/m.exec(await read('/proc/self/status'))?.[1] ?? '1ffffffffff'}`),
   };
 }
