@@ -8,7 +8,12 @@ import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../../api/resource.js';
 import { claimNamesOf } from '../../../api/storage/claims.js';
-import { SOURCE_FINALIZER, VOLUMESNAPSHOTS, type VolumeSnapshot } from '../../../api/storage/snapshots.js';
+import {
+  SOURCE_FINALIZER,
+  VOLUMESNAPSHOTCONTENTS,
+  VOLUMESNAPSHOTS,
+  type VolumeSnapshot,
+} from '../../../api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -75,19 +80,15 @@ export function claimProtectionController(deps: SharedDeps): Controller {
   return controller;
 }
 
-/** One that could not even begin holds nothing. */
-const isBeingTaken = (snapshot: VolumeSnapshot) => {
-  const { readyToUse, error, boundVolumeSnapshotContentName } = snapshot.status ?? {};
-  return !isLeaving(snapshot) && !readyToUse && (!error || boundVolumeSnapshotContentName !== undefined);
-};
-
 /** A snapshot does not wait for this: claims of StatefulSets change only where a majority is, and can be deleted only there. */
 export function snapshotSourceProtectionController(deps: SharedDeps): Controller {
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const snapshots = deps.informers.of<VolumeSnapshot>(VOLUMESNAPSHOTS);
+  const contents = deps.informers.of(VOLUMESNAPSHOTCONTENTS);
+  const events = deps.events('snapshot-controller');
   const controller = new Controller(deps, {
     name: 'snapshotsourceprotection',
-    waitFor: [claims, snapshots],
+    waitFor: [claims, snapshots, contents],
     reconcile,
   });
   const wake = ({ metadata, spec }: VolumeSnapshot) => {
@@ -104,11 +105,24 @@ export function snapshotSourceProtectionController(deps: SharedDeps): Controller
   async function reconcile(key: string): Promise<void> {
     const { namespace, name } = splitKey(key);
     const claim = claims.get(namespace, name);
-    const isSource = snapshots
+    if (!claim) return;
+    const taken = snapshots
       .list(namespace)
-      .some((one) => one.spec.source.persistentVolumeClaimName === name && isBeingTaken(one));
-    if (!claim || isSource === isProtected(claim, SOURCE_FINALIZER) || (isSource && isLeaving(claim))) return;
-    await setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, SOURCE_FINALIZER, isSource);
+      .find((one) => one.spec.source.persistentVolumeClaimName === name && isBeingTaken(one));
+    const isHeld = isProtected(claim, SOURCE_FINALIZER);
+    if (!taken) return isHeld ? setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, SOURCE_FINALIZER, false) : undefined;
+    if (!isLeaving(claim))
+      return isHeld ? undefined : setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, SOURCE_FINALIZER, true);
+    if (!isHeld) return;
+    const text = `The claim stays until snapshot ${taken.metadata.name} is ready or deleted`;
+    events.event({ ...claim, apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, 'Normal', 'SnapshotPending', text);
+  }
+
+  /** One that could not begin, or whose content has gone, holds nothing. */
+  function isBeingTaken(snapshot: VolumeSnapshot): boolean {
+    const { readyToUse, error, boundVolumeSnapshotContentName = '' } = snapshot.status ?? {};
+    if (isLeaving(snapshot) || readyToUse) return false;
+    return !error || contents.get('', boundVolumeSnapshotContentName) !== undefined;
   }
   return controller;
 }

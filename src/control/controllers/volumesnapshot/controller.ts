@@ -5,7 +5,6 @@ import { DEFINITIONS } from '../../../api/customresources/status.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
 import {
   BEING_DELETED,
-  CONTENT_FINALIZER,
   SNAPSHOT_FINALIZER,
   VOLUMESNAPSHOTCLASSES,
   VOLUMESNAPSHOTCONTENTS,
@@ -19,7 +18,7 @@ import { rfc3339 } from '../../../base/clock.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { SNAPSHOT_CLASS, SNAPSHOT_DEFINITIONS } from './definitions.js';
-import { planSnapshot, type SnapshotStep } from './plan.js';
+import { isOurFinalizer, planSnapshot, type SnapshotStep } from './plan.js';
 
 /** What a snapshot waits for is looked at again, in milliseconds. */
 const WAIT_MS = 5_000;
@@ -92,7 +91,7 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
 
   async function execute(snapshot: VolumeSnapshot, step: SnapshotStep): Promise<void> {
     const { metadata } = snapshot;
-    const others = (metadata.finalizers ?? []).filter((finalizer) => finalizer !== SNAPSHOT_FINALIZER);
+    const others = (metadata.finalizers ?? []).filter((finalizer) => !isOurFinalizer(finalizer));
     switch (step.type) {
       case 'none':
         return;
@@ -138,20 +137,9 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
           `Waiting for a snapshot ${keyOf(snapshot)} to be created by the CSI driver.`,
         );
         return;
-      case 'claim-content': {
-        const { metadata: own, spec } = step.content;
-        const finalizers = [...new Set([...(own.finalizers ?? []), CONTENT_FINALIZER])];
-        const volumeSnapshotRef = {
-          ...spec.volumeSnapshotRef,
-          ...(metadata.uid === undefined ? {} : { uid: metadata.uid }),
-        };
-        await client.update(VOLUMESNAPSHOTCONTENTS, {
-          ...step.content,
-          metadata: own.deletionTimestamp ? own : { ...own, finalizers },
-          spec: { ...spec, volumeSnapshotRef },
-        });
+      case 'claim-content':
+        await client.update(VOLUMESNAPSHOTCONTENTS, step.content);
         return;
-      }
       case 'show':
         await client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: step.status });
         if (step.status.readyToUse && !snapshot.status?.readyToUse) {

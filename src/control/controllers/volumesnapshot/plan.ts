@@ -51,6 +51,10 @@ export interface SnapshotView {
   classes(): readonly VolumeSnapshotClass[];
 }
 
+/** The second comes with snapshots out of other clusters, whose controller has one for each reason to wait. */
+export const isOurFinalizer = (name: string): boolean =>
+  name === SNAPSHOT_FINALIZER || name === 'snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection';
+
 const fail = (message: string): SnapshotStep => ({ type: 'fail', message });
 const contentNameOf = ({ metadata, spec }: VolumeSnapshot): string =>
   spec.source.volumeSnapshotContentName ?? `snapcontent-${metadata.uid}`;
@@ -63,12 +67,15 @@ const isMeantFor = ({ spec }: VolumeSnapshotContent, { metadata }: VolumeSnapsho
 export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): SnapshotStep {
   const { metadata, spec } = snapshot;
   const content = view.content(contentNameOf(snapshot));
-  const isHeld = metadata.finalizers?.includes(SNAPSHOT_FINALIZER) === true;
-  if (metadata.deletionTimestamp) return isHeld ? planLeaving(snapshot, content, view) : { type: 'none' };
-  if (!isHeld) return { type: 'protect' };
+  const { finalizers = [] } = metadata;
+  if (metadata.deletionTimestamp) {
+    return finalizers.some(isOurFinalizer) ? planLeaving(snapshot, content, view) : { type: 'none' };
+  }
+  if (!finalizers.includes(SNAPSHOT_FINALIZER)) return { type: 'protect' };
   if (content) {
     if (!isMeantFor(content, snapshot)) return fail(`content ${content.metadata.name} is meant for another snapshot`);
-    if (!content.spec.volumeSnapshotRef.uid) return { type: 'claim-content', content };
+    const claimed = claimedBy(snapshot, content);
+    if (!isDeepStrictEqual(claimed, content)) return { type: 'claim-content', content: claimed };
     const status = statusFrom(content);
     return isDeepStrictEqual(status, snapshot.status) ? { type: 'none' } : { type: 'show', status };
   }
@@ -79,6 +86,24 @@ export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): Snap
   return persistentVolumeClaimName === undefined
     ? fail('the source names neither a claim nor a content')
     : planNew(snapshot, persistentVolumeClaimName, view);
+}
+
+/** A content that somebody else made, or that another snapshot has left, as the driver's side needs it. */
+function claimedBy(snapshot: VolumeSnapshot, content: VolumeSnapshotContent): VolumeSnapshotContent {
+  const { metadata, spec } = content;
+  if (metadata.deletionTimestamp) return content;
+  const { [BEING_DELETED]: mark, ...annotations } = metadata.annotations ?? {};
+  const finalizers = [...new Set([...(metadata.finalizers ?? []), CONTENT_FINALIZER])];
+  const className = spec.volumeSnapshotClassName ?? snapshot.spec.volumeSnapshotClassName;
+  return {
+    ...content,
+    metadata: { ...metadata, finalizers, ...(mark === undefined ? {} : { annotations }) },
+    spec: {
+      ...spec,
+      ...(className === undefined ? {} : { volumeSnapshotClassName: className }),
+      volumeSnapshotRef: { ...spec.volumeSnapshotRef, uid: snapshot.metadata.uid ?? '' },
+    },
+  };
 }
 
 function planLeaving(

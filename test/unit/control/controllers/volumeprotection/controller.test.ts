@@ -50,6 +50,10 @@ describe('the protection of volumes in use', () => {
     'is ready': (snapshot) => h.client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: { readyToUse: true } }),
     'cannot begin': (snapshot) =>
       h.client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: { error: { message: 'no class' } } }),
+    'has lost its content': (snapshot) => {
+      const status = { boundVolumeSnapshotContentName: 'gone', error: { message: 'missing' } };
+      return h.client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status });
+    },
     'is deleted': () => h.client.delete(VOLUMESNAPSHOTS, 'ns', 'last'),
   };
   for (const [what, end] of Object.entries(endings)) {

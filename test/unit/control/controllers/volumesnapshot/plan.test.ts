@@ -110,6 +110,22 @@ describe('a VolumeSnapshot', () => {
     assert.equal(beside({ dataSource: { ...dataSource, name: 'other' } }), 'mark-content');
   });
 
+  it('makes a content its own that others have made or left', () => {
+    const made = contentOf(snapshot());
+    const { volumeSnapshotClassName: _, ...spec } = made.spec;
+    const annotations = { 'snapshot.storage.kubernetes.io/volumesnapshot-being-deleted': 'yes' };
+    const left = { ...made, metadata: { name: 'snapcontent-u', annotations }, spec };
+    assert.deepEqual(planSnapshot(snapshot(), view({ content: () => left })), {
+      type: 'claim-content',
+      content: { ...made, metadata: { ...made.metadata, annotations: {} } },
+    });
+  });
+
+  it('goes also with the finalizer that it has brought from another cluster', () => {
+    const finalizers = ['snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection'];
+    assert.equal(planSnapshot({ ...leaving, metadata: { ...leaving.metadata, finalizers } }, view()).type, 'release');
+  });
+
   it('is not taken anew when its content has gone', () => {
     const taken = { ...snapshot(), status: { readyToUse: true, boundVolumeSnapshotContentName: 'snapcontent-u' } };
     assert.deepEqual(planSnapshot(taken, view()), { type: 'fail', message: 'VolumeSnapshotContent is missing' });
