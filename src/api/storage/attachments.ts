@@ -12,6 +12,9 @@ export const isAttachmentName = (name: string): boolean => /^csi-[0-9a-f]{64}$/.
 export const attachmentName = (handle: string, driver: string, node: string): string =>
   `csi-${createHash('sha256').update(`${handle}${driver}${node}`).digest('hex')}`;
 
+/** Upstream's name for a volume in `volumesInUse` of a Node's status. */
+export const inUseName = (driver: string, handle: string): string => `kubernetes.io/csi/${driver}^${handle}`;
+
 /** Whether a volume has to be attached before a node can use it. A driver that says nothing wants that. */
 export const needsAttachment = (
   volume: DeepReadonly<PersistentVolume>,

@@ -88,19 +88,22 @@ export class PodVolumes implements PodFiles {
     return join(this.options.root, 'pods', uid);
   }
 
-  /** Fails with upstream's text. */
+  /** Fails with upstream's text. Tokens and files of API objects are brought up to date whatever volume before them has failed. */
   async mount(pod: Pod, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
     const mounted = new Map<string, MountedVolume>();
+    let failure: VolumeError | undefined;
     for (const volume of pod.spec?.volumes ?? []) {
+      if (failure && !(volume.projected ?? volume.configMap ?? volume.secret ?? volume.downwardAPI)) continue;
       try {
         const mount = () => this.mountOne(pod, volume, facts);
         const { operations } = this.deps;
         mounted.set(volume.name, await (operations?.time('volume_mount', pluginOf(volume), mount) ?? mount()));
       } catch (error) {
         const text = error instanceof Error ? error.message : String(error);
-        throw new VolumeError(`MountVolume.SetUp failed for volume "${volume.name}" : ${text}`, { cause: error });
+        failure ??= new VolumeError(`MountVolume.SetUp failed for volume "${volume.name}" : ${text}`, { cause: error });
       }
     }
+    if (failure) throw failure;
     return mounted;
   }
 

@@ -55,6 +55,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
   let driver: TestDriver;
   let registry: DriverRegistry;
   let held: string[];
+  let warnings: string[];
 
   const paths = () => new CsiPaths(join(directory, 'kubelet'));
   const createRegistry = () =>
@@ -65,6 +66,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
         ...deps,
         client,
         command: systemCommand,
+        events: { event: (_pod, _type, reason, message) => void warnings.push(`${reason}: ${message}`) },
         objects: objectSource(client),
         tokens: { token: () => Promise.resolve('a token') },
         drivers: registry,
@@ -81,6 +83,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'skein-csi-'));
     held = [];
+    warnings = [];
     client = new MemoryClient({ clock: systemClock, random: systemRandom });
     client.seed<Node>(NODES, { metadata: { name: 'n1', uid: 'n1' } });
     client.seed<Secret>(SECRETS, {
@@ -187,6 +190,44 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     assert.deepEqual([held, await paths().all()], [[], []]);
   });
 
+  it('is not needed to start a container again whose volume is there', async () => {
+    attach();
+    const volumes = createVolumes();
+    const published = await volumes.publish(pod('a'), volume, false, directory);
+    await driver.stop();
+    await registry.look();
+    assert.deepEqual(await volumes.publish(pod('a'), volume, false, directory), published);
+    await assert.rejects(volumes.publish(pod('b'), volume, false, directory), /not found in the list/);
+  });
+
+  it('has a volume for several nodes listed as in use until it is unstaged', async () => {
+    attach();
+    const volumes = createVolumes();
+    const shared: PersistentVolume = { ...volume, spec: { ...volume.spec, accessModes: ['ReadWriteMany'] } };
+    const inUse = () => client.all<Node>(NODES)[0]?.status?.volumesInUse;
+    for (const uid of ['a', 'b']) await volumes.publish(pod(uid), shared, false, directory);
+    await volumes.release('a');
+    assert.deepEqual(inUse(), [`kubernetes.io/csi/${DRIVER}^handle-1`]);
+    await volumes.release('b');
+    assert.deepEqual(inUse(), []);
+  });
+
+  it('is taken off the CSINode and put on it anew when it says something else, as the API demands', async () => {
+    const counts: (number | undefined)[][] = [];
+    const update = client.update.bind(client);
+    client.update = (resource, object, ...rest) => {
+      counts.push((object as unknown as CSINode).spec.drivers.map(({ allocatable }) => allocatable?.count));
+      return update(resource, object, ...rest);
+    };
+    await publishDrivers(client, 'n1', registry.drivers());
+    await publishDrivers(
+      client,
+      'n1',
+      registry.drivers().map((one) => ({ ...one, maxVolumes: 9 })),
+    );
+    assert.deepEqual(counts, [[], [9]]);
+  });
+
   it('says why a pod waits: no driver, not attached, or a mode that the driver does not have', async () => {
     const volumes = createVolumes();
     const other = { ...volume, spec: { ...volume.spec, csi: { driver: 'other', volumeHandle: 'x' } } };
@@ -212,7 +253,10 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     const refresh = () => volumes.publish(pod('a'), grown, false, directory);
     const status = () => client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS)[0]?.status;
     driver.fail = (method) => assert.notEqual(method, 'expand', 'the disk is busy');
-    await assert.rejects(refresh(), /the disk is busy/);
+    await volumes.publish(pod('a'), grown, true, directory);
+    assert.equal(driver.count('expand'), 0, 'not through a mount that is only read');
+    await refresh();
+    assert.match(warnings.join(), /^FileSystemResizeFailed: .*the disk is busy/);
     assert.deepEqual(status()?.capacity, { storage: '1Gi' });
     driver.fail = undefined;
     await refresh();

@@ -3,6 +3,7 @@ import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import {
   CSIDRIVERS,
   LEASES,
+  NODES,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   PODS,
@@ -11,32 +12,35 @@ import {
 import { attachmentName, isAttachmentName, needsAttachment } from '../../../api/storage/attachments.js';
 import { claimNamesOf, writeLeaseName } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
 import { isPodTerminated } from '../pod-state.js';
-import { planAttachments } from './plan.js';
+import { isForsaken, isUnmounting, planAttachments } from './plan.js';
 
 /** A node that lost the right to write is waited for; its Lease is read, for it changes every two seconds. */
 const LOOK_MS = 1_000;
 
 export function attachDetachController(deps: SharedDeps): Controller {
-  const { client } = deps;
+  const { client, clock } = deps;
   const events = deps.events('attachdetach-controller');
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const pods = deps.informers.of<Pod>(PODS);
   const drivers = deps.informers.of<CSIDriver>(CSIDRIVERS);
   const attachments = deps.informers.of<VolumeAttachment>(VOLUMEATTACHMENTS);
+  const machines = deps.informers.of<Node>(NODES);
   const controller = new Controller(deps, {
     name: 'attachdetach',
-    waitFor: [volumes, claims, pods, drivers, attachments],
+    waitFor: [volumes, claims, pods, drivers, attachments, machines],
     reconcile,
   });
   /** What was last said of nodes that wait, by volume. */
   const said = new Map<string, string>();
+  /** Since when a volume that is not settled has looked as it does, by the monotonic clock. */
+  const looks = new Map<string, { readonly look: string; readonly sinceMs: number }>();
   const isOurs = (volume: PersistentVolume | undefined) =>
     volume !== undefined && needsAttachment(volume, drivers.get('', volume.spec?.csi?.driver ?? ''));
   const wake = (pod: Pod) => {
@@ -73,13 +77,26 @@ export function attachDetachController(deps: SharedDeps): Controller {
       .filter(
         ({ metadata, spec }) => spec.source.persistentVolumeName === name && isAttachmentName(metadata.name ?? ''),
       );
-    if (name === '' || (!isOurs(volume) && present.length === 0)) return;
+    if (name === '' || (!isOurs(volume) && present.length === 0)) return forget(name);
     const users = usersOf(volume);
     const nodes = new Set(users.map(({ spec }) => spec?.nodeName ?? ''));
     const isSettled = present.length === nodes.size && present.every(({ spec }) => nodes.has(spec.nodeName));
-    if (isSettled) return void said.delete(name);
-    const holder = await holderOf(name);
-    const plan = planAttachments(volume, nodes, present, holder);
+    if (isSettled) return forget(name);
+    const lease = await leaseOf(name);
+    const holder = lease?.spec?.holderIdentity ?? '';
+    const idleMs = unchangedMs(name, [lease?.metadata.resourceVersion, ...[...nodes].toSorted()].join());
+    if (
+      lease &&
+      volume &&
+      holder &&
+      !nodes.has(holder) &&
+      isForsaken(lease, volume, machines.get('', holder), idleMs)
+    ) {
+      // By way of the Lease: without a majority, or beside a renewal, this is refused.
+      await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });
+    }
+    const isMounted = (node: string) => isUnmounting(volume, machines.get('', node), idleMs);
+    const plan = planAttachments(volume, nodes, present, holder, isMounted);
     for (const { metadata } of plan.detach) await detach(metadata.name ?? '');
     for (const node of plan.attach) if (volume) await attach(volume, node);
     const text = JSON.stringify(plan.blocked);
@@ -88,6 +105,19 @@ export function attachDetachController(deps: SharedDeps): Controller {
       for (const pod of users) if (plan.blocked.some(({ node }) => node === pod.spec?.nodeName)) tellBlocked(pod, name);
     }
     return { requeueAfterMs: LOOK_MS };
+  }
+
+  function forget(volume: string): void {
+    said.delete(volume);
+    looks.delete(volume);
+  }
+
+  function unchangedMs(volume: string, look: string): number {
+    const nowMs = clock.monotonicMs();
+    const known = looks.get(volume);
+    if (known?.look === look) return nowMs - known.sinceMs;
+    looks.set(volume, { look, sinceMs: nowMs });
+    return 0;
   }
 
   /** Pods that have the volume, or are about to. */
@@ -99,12 +129,11 @@ export function attachDetachController(deps: SharedDeps): Controller {
       .filter((pod) => pod.spec?.nodeName && !isPodTerminated(pod) && claimNamesOf(pod).includes(name));
   }
 
-  async function holderOf(volume: string): Promise<string> {
+  async function leaseOf(volume: string): Promise<Lease | undefined> {
     try {
-      const lease = await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume));
-      return lease.spec?.holderIdentity ?? '';
+      return await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume));
     } catch (error) {
-      if (isNotFound(error)) return '';
+      if (isNotFound(error)) return undefined;
       throw error;
     }
   }

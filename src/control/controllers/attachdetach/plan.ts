@@ -4,13 +4,14 @@
  * | attachment to a node | next |
  * |---|---|
  * | pods there have the volume, none is there | made, unless only one node may have the volume and another still does |
- * | no pod there has it | deleted, once that node has given up the right to write to it |
+ * | no pod there has it | deleted, once that node has unmounted it and given up the right to write to it, or is not waited for any more |
  * | pods there have it, but another node has the right to write | deleted: they would wait for each other |
  *
  * So a lost machine's volume is free as soon as the machine has certainly stopped writing, without anybody's help.
  */
-import { isForOneNode } from '../../../api/storage/attachments.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import { inUseName, isForOneNode } from '../../../api/storage/attachments.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { VolumeAttachment } from '../../../api/types/storage-v1.js';
 
 export interface AttachPlan {
@@ -20,21 +21,44 @@ export interface AttachPlan {
   readonly blocked: readonly { readonly node: string; readonly by: string }[];
 }
 
+/** For how long a lost machine is waited for that has a volume which nobody else asks for, in milliseconds; upstream's time. */
+export const UNMOUNT_WAIT_MS = 360_000;
+
+/**
+ * Whether the right to write is to be taken from a holder without pods, whose Lease has not changed for `idleMs`. Who writes to a device is
+ * stopped by nobody: only the deletion of its Node says that the machine is off.
+ */
+export function isForsaken(lease: Lease, volume: PersistentVolume, holder: Node | undefined, idleMs: number): boolean {
+  if (!holder) return idleMs >= (lease.spec?.leaseDurationSeconds ?? Infinity) * 1_000;
+  return volume.spec?.volumeMode !== 'Block' && idleMs >= UNMOUNT_WAIT_MS;
+}
+
+/** Whether a node that was waited for since `waitedMs` is still to unmount a volume for several nodes; of others the Lease says so. */
+export function isUnmounting(volume: PersistentVolume | undefined, node: Node | undefined, waitedMs: number): boolean {
+  const csi = volume?.spec?.csi;
+  if (!csi || isForOneNode(volume) || !node?.status?.volumesInUse?.includes(inUseName(csi.driver, csi.volumeHandle)))
+    return false;
+  const isReady = node.status.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True');
+  return isReady === true || waitedMs < UNMOUNT_WAIT_MS;
+}
+
 /**
  * @param users nodes with pods that have the volume.
  * @param holder the node that may write to it; empty when none may, or nobody asks.
+ * @param isMounted whether a node is to unmount it first.
  */
 export function planAttachments(
   volume: PersistentVolume | undefined,
   users: ReadonlySet<string>,
   present: readonly VolumeAttachment[],
   holder: string,
+  isMounted: (node: string) => boolean = () => false,
 ): AttachPlan {
   const isTaken = volume !== undefined && isForOneNode(volume) && users.has(holder);
   const idle = present.filter(
     ({ metadata, spec }) => (isTaken || !users.has(spec.nodeName)) && !metadata.deletionTimestamp,
   );
-  const detach = idle.filter(({ spec }) => spec.nodeName !== holder);
+  const detach = idle.filter(({ spec }) => spec.nodeName !== holder && !isMounted(spec.nodeName));
   const missing = [...users].filter((node) => !present.some(({ spec }) => spec.nodeName === node)).toSorted();
   if (!volume) return { attach: [], detach, blocked: [] };
   if (!isForOneNode(volume)) return { attach: missing, detach, blocked: [] };

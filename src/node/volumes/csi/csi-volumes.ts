@@ -16,12 +16,14 @@ import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../base/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { errorText } from '../../../base/log.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
-import { attachmentName, needsAttachment } from '../../../api/storage/attachments.js';
+import { attachmentName, inUseName, needsAttachment } from '../../../api/storage/attachments.js';
 import { capacityOf } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod, Volume } from '../../../api/types/core-v1.js';
 import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
 import { giveToGroup } from '../claims/ownership.js';
 import type { ObjectSource } from '../object-source.js';
 import { mountPoints } from '../mounts.js';
@@ -42,11 +44,13 @@ import {
 } from './csi-requests.js';
 import type { CsiDriver, DriverRegistry } from './driver-registry.js';
 import { statusWhenExpanded } from './expansion.js';
+import { tellInUse } from './node-object.js';
 
 export interface CsiVolumesDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly command: Command;
+  readonly events: Pick<EventRecorder, 'event'>;
   readonly objects: ObjectSource;
   readonly tokens: Pick<ServiceAccountTokens, 'token'>;
   readonly drivers: Pick<DriverRegistry, 'find'>;
@@ -71,6 +75,7 @@ const ATTACH_LOOK_MS = 250;
 
 export class CsiVolumes {
   private readonly turns = new KeyedMutex();
+  private readonly telling = new KeyedMutex();
 
   constructor(
     private readonly deps: CsiVolumesDeps,
@@ -122,14 +127,15 @@ export class CsiVolumes {
   private async publishOne(pod: Pod, volume: CsiVolume, readOnly: boolean, directory: string) {
     const { drivers, client, paths } = this.deps;
     const driver = drivers.find(volume.driver);
-    if (!driver) {
+    const target = paths.target(pod.metadata.uid ?? '', volume.name);
+    // Containers that have the volume start again also while its driver does.
+    if (!driver && !(await mountPoints()).includes(target)) {
       throw new VolumeError(`driver name ${volume.driver} not found in the list of registered CSI drivers`);
     }
     const { items } = await client.list<CSIDriver>(CSIDRIVERS, { resourceVersion: '0' });
     const declared = items.find(({ metadata }) => metadata.name === volume.driver);
     checkLifecycle(volume, declared);
     // First of all, and removed last: whatever is done from here on is undone by it.
-    const target = paths.target(pod.metadata.uid ?? '', volume.name);
     await this.turns.take(volume.handle, async () => {
       if ((await mountPoints()).includes(target)) return;
       await paths.note(target, {
@@ -143,8 +149,11 @@ export class CsiVolumes {
     if (isExclusive(volume)) await this.deps.leases.acquire(volume.name);
     return this.turns.take(volume.handle, async () => {
       const attached = volume.persistent && needsAttachment(volume.persistent, declared);
+      if (attached && !isExclusive(volume)) await this.tellInUse(volume.driver, volume.handle, true);
       const publishContext = attached ? await this.attachment(volume) : {};
-      const published = await this.publishNow(pod, volume, { driver, declared, publishContext, readOnly, directory });
+      const published = driver
+        ? await this.publishNow(pod, volume, { driver, declared, publishContext, readOnly, directory })
+        : { path: target, readOnly: readOnly || volume.readOnly };
       // Before any container has it: an agent that dies from now on leaves word of its end.
       if (isExclusive(volume)) await this.deps.leases.guard(volume.name);
       return published;
@@ -198,7 +207,13 @@ export class CsiVolumes {
         volumeContext: { ...volume.attributes, ...context },
       });
     }
-    if (volume.persistent) await this.expand(volume, driver, target, staging);
+    if (volume.persistent && !isReadOnly) {
+      // The pod is better off with the volume as it is than without. Tried again with each refresh.
+      await this.expand(volume, driver, target, staging).catch((error: unknown) => {
+        const text = `MountVolume.NodeExpandVolume failed for volume "${volume.name}" : ${errorText(error)}`;
+        this.deps.events.event({ ...pod, apiVersion: 'v1', kind: 'Pod' }, 'Warning', 'FileSystemResizeFailed', text);
+      });
+    }
     const security = pod.spec?.securityContext;
     if (security && !isReadOnly && ownsFiles(volume, driver.can, declared)) {
       await giveToGroup(this.deps.command, target, security, join(directory, 'owned'));
@@ -231,7 +246,14 @@ export class CsiVolumes {
       await rmdir(staging).catch(() => undefined);
       await rmdir(dirname(staging)).catch(() => undefined);
     }
+    await this.tellInUse(driverName, volumeId, false);
     await this.deps.leases.release(specVolID);
+  }
+
+  private tellInUse(driver: string, handle: string, isInUse: boolean): Promise<void> {
+    return this.telling.take(this.node, () =>
+      tellInUse(this.deps.client, this.node, inUseName(driver, handle), isInUse),
+    );
   }
 
   /** What the driver says of the volume's way to this node. */

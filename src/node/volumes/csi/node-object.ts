@@ -1,5 +1,8 @@
-/** What the cluster knows of this node's CSI drivers: the CSINode of its name, as upstream's kubelet keeps it, and topology labels of its Node. */
-import { isDeepStrictEqual } from 'node:util';
+/**
+ * What the cluster knows of this node's CSI drivers, as upstream's kubelet keeps it: the CSINode of its name, and in its Node the topology
+ * labels and the attached volumes that are in use.
+ */
+import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CSINODES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -26,8 +29,15 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
   await labelNode(client, node, drivers);
   const present = await find(client, nodeName);
   if (present) {
-    if (isDeepStrictEqual(present.spec.drivers, wanted)) return;
-    await client.update<CSINode>(CSINODES, { ...present, spec: { drivers: wanted } });
+    const listed = (present.spec.drivers ?? []).map((one) => ({ ...one, topologyKeys: one.topologyKeys ?? [] }));
+    if (sameJson(listed, wanted)) return;
+    // The API lets no entry change: that of a driver which says something else now goes first.
+    const kept = listed.filter((one) => wanted.every((other) => other.name !== one.name || sameJson(other, one)));
+    const cleared =
+      kept.length < listed.length
+        ? await client.update<CSINode>(CSINODES, { ...present, spec: { drivers: kept } })
+        : present;
+    await client.update<CSINode>(CSINODES, { ...cleared, spec: { drivers: wanted } });
     return;
   }
   if (wanted.length === 0) return;
@@ -43,6 +53,14 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
     if (!isAlreadyExists(error)) throw error;
     await publishDrivers(client, nodeName, drivers);
   }
+}
+
+/** An attached volume is not detached from a node that says so. Calls must not overlap. */
+export async function tellInUse(client: Client, nodeName: string, volume: string, isInUse: boolean): Promise<void> {
+  const before = (await client.get<Node>(NODES, '', nodeName)).status?.volumesInUse ?? [];
+  if (before.includes(volume) === isInUse) return;
+  const volumesInUse = isInUse ? [...before, volume].toSorted() : before.filter((one) => one !== volume);
+  await client.patch(NODES, '', nodeName, 'merge', { status: { volumesInUse } }, { subresource: 'status' });
 }
 
 async function labelNode(client: Client, { metadata }: Node, drivers: readonly CsiDriver[]): Promise<void> {

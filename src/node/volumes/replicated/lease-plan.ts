@@ -48,7 +48,7 @@ export interface Local {
   readonly isShared?: boolean;
   /** Whoever holds it, or gave it back last, is no node of this cluster any more: what only it had is given up. */
   readonly isLastGone?: boolean;
-  /** Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is never taken from a machine. */
+  /** Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is taken only from a machine that is no node any more. */
   readonly isDevice?: boolean;
 }
 
@@ -76,7 +76,7 @@ export function planTaking(lease: Lease | undefined, local: Local, idleMs: numbe
   if (holder === local.node) return local.hasVolume ? { type: 'held' } : take(undefined, local.node);
   if (holder !== '') {
     const why = `Volume is already exclusively attached to one node and can't be attached to another: node ${holder} holds it`;
-    if (local.isDevice) return wait(why);
+    if (local.isDevice && !local.isLastGone) return wait(why);
     if (idleMs < TAKE_MS) return wait(why, TAKE_MS - idleMs);
     return take(local.isLastGone ? undefined : parseNumber(lease.metadata.annotations?.[LEAST_SNAPSHOT]), holder);
   }

@@ -36,6 +36,15 @@ describe('pod volumes', () => {
   });
   const mount = async (volume: Volume) => (await volumes.mount(pod(volume), FACTS)).get(volume.name)?.path ?? '';
 
+  it('keeps files of API objects up to date behind a volume that fails', async () => {
+    const later: Volume = { name: 'v', configMap: { name: 'c' } };
+    const path = await mount(later);
+    map = { metadata: { name: 'c', namespace: 'default' }, data: { one: 'new' } };
+    const failing: Volume = { name: 'gone', hostPath: { path: join(root, 'none'), type: 'Directory' } };
+    await assert.rejects(volumes.mount(pod(failing, later), FACTS), /failed for volume "gone"/);
+    assert.equal(await readFile(join(path, 'one'), 'utf8'), 'new');
+  });
+
   it('shows a ConfigMap as files and swaps all of them at once when it changes', async () => {
     const path = await mount({ name: 'v', configMap: { name: 'c' } });
     assert.match(path, /pods\/u-1\/volumes\/kubernetes\.io~configmap\/v$/);

@@ -67,6 +67,9 @@ describe('who may write to a replicated volume', () => {
     assert.equal(plan(heldBy('other'), shared, TAKE_MS), 'take as it is');
     assert.match(plan(heldBy('other'), { ...shared, isDevice: true }, 10 * TAKE_MS), /^wait: .*node other holds it/);
     assert.equal(plan(heldBy(''), { ...shared, isDevice: true }, 0), 'take as it is');
+    const left = { ...shared, isDevice: true, isLastGone: true };
+    assert.match(plan(heldBy('other'), left, TAKE_MS - 1), /^wait/);
+    assert.equal(plan(heldBy('other'), left, TAKE_MS), 'take as it is');
   });
 });
 
