@@ -1,5 +1,6 @@
 // npm run check: formatting, types, lint, import rules, the clock and randomness seam. Prints what is wrong, exits non-zero.
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { dirname, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,8 +9,9 @@ const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 process.chdir(root);
 let failed = false;
 
-function run(title, command, ...args) {
-  const { status } = spawnSync(command, args, { stdio: 'inherit', env: { ...process.env, FORCE_COLOR: '0' } });
+async function run(title, command, ...args) {
+  const child = spawn(command, args, { stdio: 'inherit', env: { ...process.env, FORCE_COLOR: '0' } });
+  const [status] = await once(child, 'exit');
   console.log(`${status === 0 ? 'ok  ' : 'FAIL'} ${title}`);
   failed ||= status !== 0;
 }
@@ -21,10 +23,12 @@ function report(title, problems) {
 }
 
 const bin = (name) => `node_modules/.bin/${name}`;
-run('format', bin('prettier'), '--check', '--log-level', 'warn', 'src', 'test', 'scripts', 'config');
-run('types', bin('tsc'), '--noEmit');
-run('types of the dashboard', bin('tsc'), '-p', 'src/ui');
-run('lint', bin('oxlint'), '--type-aware', '--quiet', 'src', 'test', 'scripts');
+// It has one thread, and takes longer than all the rest.
+const formatted = run('format', bin('prettier'), '--check', '--log-level', 'warn', 'src', 'test', 'scripts', 'config');
+await run('types', bin('tsc'), '--noEmit');
+await run('types of the dashboard', bin('tsc'), '-p', 'src/ui');
+await run('lint', bin('oxlint'), '--type-aware', '--quiet', 'src', 'test', 'scripts');
+await formatted;
 
 const listed = spawnSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', 'src'], {
   encoding: 'utf8',
