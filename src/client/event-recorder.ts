@@ -33,10 +33,7 @@ export interface EventRecorderOptions {
   readonly host?: string;
   /** Events waiting to be written; 1 000 unless told. */
   readonly queueLimit?: number;
-  /**
-   * Events wait until no other has come for so many milliseconds, {@link MOST_GATHERINGS} times as long at most, unless a warning comes; not
-   * at all unless told.
-   */
+  /** How long an event waits for others, in milliseconds, unless a warning comes; not at all unless told. */
   readonly gatherMs?: number;
   /** Event series and objects remembered; 4 096 unless told. */
   readonly memoryLimit?: number;
@@ -55,7 +52,6 @@ const SPAM_REFILL_MS = 300_000;
 const SIMILAR_LIMIT = 10;
 const SIMILAR_WINDOW_MS = 600_000;
 const WRITE_ATTEMPTS = 3;
-const MOST_GATHERINGS = 3;
 /** Events written at the same time at most. */
 const MAX_TOGETHER = 100;
 
@@ -89,8 +85,6 @@ class BackgroundRecorder implements EventRecorder {
   private draining: Promise<void> | undefined;
   /** Aborted when nobody is to wait for more events. */
   private gathering = new AbortController();
-  /** When the last event came, by the monotonic clock. */
-  private newestMs = 0;
   private dropped = 0;
 
   constructor(
@@ -105,7 +99,6 @@ class BackgroundRecorder implements EventRecorder {
     }
     if (!this.admitted(object)) return;
     this.queue.push({ object, type, reason, message, fieldPath, atMs: this.deps.clock.nowMs() });
-    this.newestMs = this.deps.clock.monotonicMs();
     this.draining ??= this.drain();
     if (type === 'Warning') this.endWait();
   }
@@ -139,25 +132,16 @@ class BackgroundRecorder implements EventRecorder {
     // `draining` is set before the loop can end.
     await Promise.resolve();
     while (this.queue.length > 0) {
-      if (this.options.gatherMs) await this.gather(this.options.gatherMs);
+      const { gatherMs = 0 } = this.options;
+      const isUrgent = this.queue.some(({ type }) => type === 'Warning');
+      if (gatherMs > 0 && !isUrgent)
+        await this.deps.clock.sleep(gatherMs, this.gathering.signal).catch(() => undefined);
       const folded = this.fold(this.queue.splice(0, MAX_TOGETHER));
       await Promise.all(folded.map((events) => this.writeOrDrop(events)));
     }
     if (this.dropped > 0) this.deps.log.warn('events were dropped, too many at once', { count: this.dropped });
     this.dropped = 0;
     this.draining = undefined;
-  }
-
-  private async gather(quietMs: number): Promise<void> {
-    const { clock } = this.deps;
-    const { signal } = this.gathering;
-    if (this.queue.some(({ type }) => type === 'Warning')) return;
-    const latestMs = clock.monotonicMs() + MOST_GATHERINGS * quietMs;
-    while (!signal.aborted && this.queue.length < MAX_TOGETHER) {
-      const waitMs = Math.min(this.newestMs + quietMs, latestMs) - clock.monotonicMs();
-      if (waitMs <= 0) return;
-      await clock.sleep(waitMs, signal).catch(() => undefined);
-    }
   }
 
   /** One write for all that go into the same Event. */

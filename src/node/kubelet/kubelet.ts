@@ -92,7 +92,7 @@ const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
 /** What is told of pods waits so long for more, in milliseconds, warnings excepted: what pods need to start comes first. */
-const EVENTS_MS = 1_500;
+const EVENTS_MS = 2_000;
 
 export class Kubelet implements Service {
   readonly name = 'kubelet';

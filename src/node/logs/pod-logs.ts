@@ -155,7 +155,6 @@ export class PodLogs implements Service {
   }
 
   private async dropOldRuns(folder: string, attempt: number): Promise<void> {
-    if (attempt < MAX_RUNS) return;
     const old = (await readdir(folder)).filter((name) => Number.parseInt(name, 10) <= attempt - MAX_RUNS);
     for (const name of old) await rm(join(folder, name), { force: true });
     if (old.length > 0) await dropDeadLinks(this.options.folder);

@@ -51,20 +51,4 @@ describe('event recorder', () => {
     assert.deepEqual(new Set(seen), new Set(['a 3', 'b 1', 'c 1']));
     assert.equal(most, 3);
   });
-
-  it('lets them wait while more are coming, but not for ever', async () => {
-    const clock = new ManualClock();
-    const client = new MemoryClient({ clock, random: seededRandom(1) });
-    const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
-    const recorder = createEventRecorder(deps, { component: 'test', gatherMs: 500 });
-    const counts = [];
-    for (const name of ['a', 'b', 'c', 'd', 'e']) {
-      recorder.event(pod(name), 'Normal', 'Started', 'It runs');
-      await clock.advance(400);
-      counts.push(client.all(EVENTS).length);
-    }
-    assert.deepEqual(counts, [0, 0, 0, 4, 4]);
-    await clock.advance(100);
-    assert.equal(client.all(EVENTS).length, 5);
-  });
 });
