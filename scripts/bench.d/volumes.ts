@@ -159,7 +159,7 @@ const TEXTS = {
 const AS_FAST = { text: '≥ 0.9 × plain', atLeast: 0.9, of: 'ratio' } as const;
 const AS_SOON = { text: '≤ 1.1 × plain', atMost: 1.1, of: 'ratio' } as const;
 
-function figures(measured: Measured, place: Place, where: string, note: string, hasGoal = true): Figure[] {
+function figures(measured: Measured, place: Place, where: string, note: string): Figure[] {
   const samples = (kind: keyof Measured, one: Place) => measured[kind][one].map((value) => round(value, 3));
   return KINDS.map((kind) => ({
     ...TEXTS[kind],
@@ -167,7 +167,7 @@ function figures(measured: Measured, place: Place, where: string, note: string, 
     skein: median(measured[kind][place]),
     samples: samples(kind, place),
     peer: { name: 'plain directory', value: median(measured[kind].plain), samples: samples(kind, 'plain') },
-    ...(hasGoal || kind === 'speed' ? { goal: kind === 'speed' ? AS_FAST : AS_SOON } : {}),
+    goal: kind === 'speed' ? AS_FAST : AS_SOON,
     note,
   }));
 }
@@ -182,7 +182,7 @@ async function run(context: Context): Promise<Figure[]> {
   const same = 'an emptyDir on the same disk';
   return [
     ...figures(onBtrfs, 'volume', 'data directory on btrfs', `${copied}; ${same}`),
-    ...figures(inFile, 'volume', 'in the file on ext4', `${copied}; ${same}, without btrfs`, false),
+    ...figures(inFile, 'volume', 'in the file on ext4', `${copied}; ${same}, without btrfs`),
     ...figures(inFile, 'busy', 'in a volume that is a directory', `the parameter directory: 'true'; ${same}`),
   ];
 }
