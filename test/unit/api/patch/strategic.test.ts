@@ -228,7 +228,7 @@ describe('JSON patch', () => {
     ];
     assert.deepEqual(applyJsonPatch({}, patch), { prototype: { toString: { marker: 1 } } });
     assert.throws(() => patched({ op: 'add', path: '/map/toString/marker', value: 1 }), { code: 422 });
-    assert.ok(!('marker' in Object.prototype.toString));
+    assert.ok(!('marker' in Reflect.get(Object.prototype, 'toString')));
   });
 
   it('takes no others', () => {
