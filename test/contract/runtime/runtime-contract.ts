@@ -380,10 +380,13 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       const before = await runtime.listPod(sandbox.uid);
       const later = await under.again();
       await later.start();
-      assert.deepEqual(await later.listPod(sandbox.uid), before);
-      await later.stopContainer(id, 5);
-      assert.equal((await see(id)).state, 'exited');
-      await later.stop();
+      try {
+        assert.deepEqual(await later.listPod(sandbox.uid), before);
+        await later.stopContainer(id, 5);
+        assert.equal((await see(id)).state, 'exited');
+      } finally {
+        await later.stop();
+      }
     });
 
     it('answers "not found" for what it does not have', async () => {

@@ -8,9 +8,9 @@ import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { ContainerConfig, PodIdentity, SandboxConfig } from '../runtime.js';
 import { METHODS, STATUS, timestampMs, type Any, type FileSystemMount, type Timestamp } from './api.js';
-import { unlessGone, type ContainerdClient } from './client.js';
+import type { ContainerdClient } from './client.js';
 import type { Course, Records } from './records.js';
-import { discardTask } from './tasks.js';
+import { discardTask, releaseTask } from './tasks.js';
 
 /** What is remembered of a container with it. */
 export interface Facts {
@@ -145,7 +145,7 @@ export class Containers {
       try {
         await this.write(known, { ...known.course, exitCode, finishedAtMs });
         known.pid = 0;
-        await this.letGo(known.id);
+        await releaseTask(this.deps.client, known.id);
       } finally {
         known.ending = undefined;
         this.changed(known);
@@ -163,12 +163,6 @@ export class Containers {
     known.course = course;
     known.changes++;
     await this.records.write(known.id, course);
-  }
-
-  private async letGo(containerId: string): Promise<void> {
-    await this.deps.client.call(METHODS.deleteTask, { containerId }).catch((error: unknown) => {
-      unlessGone(error);
-    });
   }
 
   private async refresh(): Promise<void> {

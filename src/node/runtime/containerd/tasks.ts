@@ -12,5 +12,14 @@ export async function discardTask(client: ContainerdClient, containerId: string)
   // It may have ended, which some versions call not found, and others a failure.
   await client.call(METHODS.kill, { containerId, signal: SIGKILL }).catch(() => undefined);
   await end;
-  await client.call(METHODS.deleteTask, { containerId }).catch(unlessGone);
+  await releaseTask(client, containerId);
+}
+
+/**
+ * Lets go of a process that has ended, and of what watched over it. Of two who do so at once, one gets a broken connection for an answer: asked
+ * again, containerd says that there is none.
+ */
+export async function releaseTask(client: Pick<ContainerdClient, 'call'>, containerId: string): Promise<void> {
+  const release = () => client.call(METHODS.deleteTask, { containerId }).catch(unlessGone);
+  await release().catch(release);
 }
