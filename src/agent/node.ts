@@ -20,6 +20,7 @@ import type { MachineFacts } from '../node/kubelet/node-registration.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
 import { KernelEvents, RULES } from '../node/network/kernel-events.js';
+import { NetlinkRelay } from '../node/network/netlink/relay.js';
 import { NodeNetwork } from '../node/network/network.js';
 import { createProxy } from '../node/proxy/proxy.js';
 import { SignOfLife } from '../node/proxy/sign-of-life.js';
@@ -101,6 +102,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
         {
           ...deps,
           command: launchedCommand,
+          openNetlink: (path) => NetlinkRelay.open(path, deps.clock),
           nodes,
           onReady: (gateway) => onNetworkReady(gateway),
           events: [settings.kernelEvents, ruleEvents],

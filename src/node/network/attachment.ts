@@ -1,5 +1,5 @@
 /**
- * Puts a sandbox on the bridge with one `ip -batch` on this side and one inside its network namespace.
+ * Puts a sandbox on the bridge: by netlink, or the same with one `ip -batch` on this side and one inside its network namespace.
  * The pod gets a /32 and sends everything to the gateway (see plan.ts for why).
  */
 import { createHash } from 'node:crypto';
@@ -7,6 +7,8 @@ import { readFile } from 'node:fs/promises';
 import { CommandError, type Command } from '../../base/command.js';
 import { parseIp } from '../../base/ipv4.js';
 import { formatIp6 } from '../../base/ipv6.js';
+import { addAddress, addDefaultRoute, addNeighbour, addVeth, setHairpin, setUp, showLink } from './netlink/messages.js';
+import type { Namespace, Netlink } from './netlink/relay.js';
 
 export interface Attachment {
   readonly bridge: string;
@@ -34,14 +36,51 @@ export function hardwareAddress(address: string): string {
   return ['0a', '58', ...(digits.match(/../g) ?? [])].join(':');
 }
 
-export async function attachSandbox(command: Command, sandboxId: string, to: Attachment): Promise<void> {
+/** By programs where there is no `netlink`. */
+export async function attachSandbox(
+  { command, netlink }: { readonly command: Command; readonly netlink?: Netlink | undefined },
+  sandboxId: string,
+  to: Attachment,
+): Promise<void> {
   const veth = vethName(sandboxId);
-  const attach = () => command.run('sh', ['-ec', attachScript(veth, to)]);
-  if (to.replace) await command.run('ip', ['link', 'del', veth]);
-  if ((await attach()).code === 0) return;
-  // Left over from an attempt that was cut short, or from a sandbox process that is gone.
-  await command.run('ip', ['link', 'del', veth]);
-  const result = await attach();
+  const attach = () => (netlink ? attachByNetlink(netlink, veth, to) : attachByPrograms(command, veth, to));
+  if (to.replace) await detachSandbox(command, sandboxId);
+  try {
+    await attach();
+  } catch {
+    // Left over from an attempt that was cut short, or from a sandbox process that is gone.
+    await detachSandbox(command, sandboxId);
+    await attach();
+  }
+}
+
+/** Container engines switch IPv6 off where they made no network. Only the gateway that is told here routes, whoever claims to. */
+const IPV6_SETTINGS = ['net/ipv6/conf/all/disable_ipv6', 'net/ipv6/conf/eth0/accept_ra'] as const;
+
+async function attachByNetlink(netlink: Netlink, veth: string, to: Attachment): Promise<void> {
+  const { mtu, pid, address, gateway, ipv6 } = to;
+  const indexOf = async (namespace: Namespace, link: string) =>
+    (await netlink.send(namespace, [showLink(link)]))[0]?.index ?? 0;
+  const bridge = await indexOf(undefined, to.bridge);
+  const peer = { name: 'eth0', hardwareAddress: hardwareAddress(address), pid };
+  // They are done in this order, and need not wait for each other's answers.
+  const [, own] = await Promise.all([
+    netlink.send(undefined, [addVeth({ name: veth, mtu, bridge, peer }), setHairpin(veth)]),
+    indexOf(pid, peer.name),
+    ...(ipv6 ? IPV6_SETTINGS.map((name) => netlink.set(pid, name, '0')) : []),
+  ]);
+  const ways = (by: string) => [addNeighbour(own, by), addDefaultRoute(own, by)];
+  await netlink.send(pid, [
+    setUp('lo'),
+    addAddress(own, address),
+    setUp(peer.name),
+    ...ways(gateway),
+    ...(ipv6 ? [addAddress(own, ipv6.address), ...ways(ipv6.gateway)] : []),
+  ]);
+}
+
+async function attachByPrograms(command: Command, veth: string, to: Attachment): Promise<void> {
+  const result = await command.run('sh', ['-ec', attachScript(veth, to)]);
   if (result.code !== 0) throw new CommandError('attach', [veth, to.address], result);
 }
 
@@ -63,8 +102,7 @@ function attachScript(veth: string, { mtu, pid, bridge, address, gateway, ipv6 }
     `route add default via ${gateway} dev eth0`,
   ];
   if (!ipv6) return outside + batch(inPod, inside);
-  // Container engines switch IPv6 off where they made no network. Only the gateway that is told here routes, whoever claims to.
-  const settings = `${inPod}sysctl -qw net/ipv6/conf/all/disable_ipv6=0 net/ipv6/conf/eth0/accept_ra=0\n`;
+  const settings = `${inPod}sysctl -qw ${IPV6_SETTINGS.map((name) => `${name}=0`).join(' ')}\n`;
   const second = [
     // `nodad`: nobody else can have the address, and a pod is not to wait for it.
     `addr add ${ipv6.address}/128 dev eth0 nodad`,

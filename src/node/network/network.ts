@@ -25,6 +25,7 @@ import { AddressPool } from './ipam.js';
 import type { KernelEvents } from './kernel-events.js';
 import { Kernel } from './kernel.js';
 import type { Ipv6Network, NetworkSettings, Peer, RouteMode } from './model.js';
+import type { Netlink } from './netlink/relay.js';
 import type { Ipv6Plan } from './plan-ipv6.js';
 import { OtherBackend } from './other-backend.js';
 import { planNetwork, podMtu, uplinkOf } from './plan.js';
@@ -60,6 +61,8 @@ export interface NetworkDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly command: Command;
+  /** A faster way to connect pods, whose program may be kept at that path. Where it cannot be had, `command` does it. */
+  readonly openNetlink?: (path: string) => Promise<Netlink & { close(): void }>;
   /** Started and stopped by the caller. */
   readonly nodes: Informer<Node>;
   /** Say at once when others changed what was made here; without them that is noticed at the next look. */
@@ -82,6 +85,7 @@ export class NetworkNotReadyError extends Error {
 const KEY = 'network';
 /** Time until a change is verified, in milliseconds. */
 const SETTLE_MS = 1000;
+const RELAY_FILE = 'netlink-relay';
 const CIDR_FILE = 'pod-cidr.json';
 
 interface Identity {
@@ -108,6 +112,7 @@ export class NodeNetwork implements Service {
   private advice: string | undefined;
   private readonly pool: AddressPool;
   private readonly controller: Controller;
+  private netlink: (Netlink & { close(): void }) | undefined;
   private identity: Identity | undefined;
   private mtu: number | undefined;
   private hasIpv6 = false;
@@ -155,6 +160,11 @@ export class NodeNetwork implements Service {
   async start(): Promise<void> {
     await mkdir(this.options.stateDir, { recursive: true, mode: 0o700 });
     await this.pool.load();
+    try {
+      this.netlink = await this.deps.openNetlink?.(join(this.options.stateDir, RELAY_FILE));
+    } catch (error) {
+      this.deps.log.info('pods are connected by `ip`, which takes longer', { reason: errorText(error) });
+    }
     this.identity = await this.remembered();
     const wake = () => this.controller.queue.add(KEY);
     this.deps.nodes.addHandler({ onUpsert: wake, onDelete: wake });
@@ -174,6 +184,7 @@ export class NodeNetwork implements Service {
   async stop(): Promise<void> {
     this.ignoreEvents();
     await this.controller.stop();
+    this.netlink?.close();
   }
 
   /** Removes everything made in the kernel. For decommissioning; call it after {@link stop}. */
@@ -204,7 +215,7 @@ export class NodeNetwork implements Service {
 
   /**
    * Connects the network namespace of process `pid` and returns the pod's addresses. Idempotent. Throws
-   * {@link NetworkNotReadyError}, `AddressesExhaustedError` or `CommandError`; a failure holds no more addresses than before.
+   * {@link NetworkNotReadyError}, `AddressesExhaustedError`, `NetlinkError` or `CommandError`; a failure holds no more addresses than before.
    */
   async attach(sandboxId: string, pid: number): Promise<readonly string[]> {
     const { command, clock, metrics } = this.deps;
@@ -219,7 +230,7 @@ export class NodeNetwork implements Service {
       const ipv6 = this.ipv6Of(identity, address);
       const to = { bridge: this.settings.bridge, gateway: formatIp(gatewayOf(cidr)), address, mtu, pid, ipv6 };
       try {
-        await attachSandbox(command, sandboxId, { ...to, replace: known !== undefined });
+        await attachSandbox({ command, netlink: this.netlink }, sandboxId, { ...to, replace: known !== undefined });
       } catch (error) {
         await detachSandbox(command, sandboxId);
         if (!present) await this.pool.release(sandboxId);

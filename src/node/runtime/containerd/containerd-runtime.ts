@@ -137,6 +137,7 @@ export class ContainerdRuntime implements Runtime {
     this.abort = undefined;
     this.following = undefined;
     await this.sandboxes.network.close();
+    await this.launcher.close();
     this.client.close();
   }
 

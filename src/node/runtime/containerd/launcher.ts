@@ -2,11 +2,12 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chmod, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
+import { putProgram } from '../../../base/put-program.js';
 import type { LoneSandbox } from '../lone-sandboxes.js';
 import { pauseProgram } from '../pause-program.js';
 import { RuntimeError, type ContainerConfig, type SandboxConfig } from '../runtime.js';
@@ -70,7 +71,7 @@ export class Launcher {
     },
     private readonly settings: LauncherSettings,
   ) {
-    this.program = new OciProgram(deps, settings.program);
+    this.program = new OciProgram(deps, settings.program, settings.scope);
   }
 
   /** Removes the memory of sandboxes that are gone. */
@@ -90,6 +91,17 @@ export class Launcher {
     await mkdir(this.sandboxRoot, { recursive: true });
     await putProgram(join(this.sandboxRoot, 'pause'), pause);
     await putProgram(this.logWriter, logs);
+    // In the background: the first pod is not to wait for it.
+    void this.runtime();
+  }
+
+  /** Resolves when nothing of its own is under way. */
+  async close(): Promise<void> {
+    await this.program.settled();
+  }
+
+  private runtime(): Promise<object> {
+    return this.program.runtime(this.hostFacts().bySystemd, (trial) => this.trialOf(trial));
   }
 
   private get sandboxRoot(): string {
@@ -216,8 +228,7 @@ export class Launcher {
 
   private async create(id: string, facts: Facts, spec: object, image: string): Promise<Known> {
     const { client, clock, containers } = this.deps;
-    const { bySystemd } = this.hostFacts();
-    const runtime = await this.program.runtime(bySystemd, (trial) => this.trialOf(trial));
+    const runtime = await this.runtime();
     const snapshot = facts.kind === 'sandbox' ? '' : id;
     const container = {
       id,
@@ -326,11 +337,4 @@ export class Launcher {
     writer.unref();
     return { stdin: input, stdout: output, stderr: errors };
   }
-}
-
-async function putProgram(path: string, program: Buffer): Promise<void> {
-  // Another file each time: the present one may be running.
-  await writeFile(`${path}.new`, program);
-  await chmod(`${path}.new`, 0o755);
-  await rename(`${path}.new`, path);
 }

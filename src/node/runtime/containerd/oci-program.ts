@@ -1,8 +1,8 @@
 /** The program by which containerd makes containers: `runc`, or `crun`, which takes half as much processor time and refuses some machines. */
-import { randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { errorText, type Logger } from '../../../base/log.js';
 import { jsonAny, messages, METHODS, type Any } from './api.js';
-import type { ContainerdClient } from './client.js';
+import { alreadyExists, type ContainerdClient } from './client.js';
 import { discardTask } from './tasks.js';
 
 const RUNTIME = 'io.containerd.runc.v2';
@@ -16,7 +16,14 @@ export class OciProgram {
   constructor(
     private readonly deps: { readonly client: ContainerdClient; readonly log: Logger },
     private readonly wanted: string | undefined,
+    /** Sets the agents of one containerd apart. */
+    private readonly scope: string,
   ) {}
+
+  /** Resolves when no trial is under way. */
+  async settled(): Promise<void> {
+    await this.found;
+  }
 
   /** How containerd is told. `trial` describes a container that may be made to find out. */
   async runtime(systemdCgroup: boolean, trial: (id: string) => object): Promise<object> {
@@ -26,18 +33,26 @@ export class OciProgram {
 
   private async choose(systemdCgroup: boolean, trial: (id: string) => object): Promise<string | undefined> {
     const { client, log } = this.deps;
-    const id = randomBytes(32).toString('hex');
-    const container = { id, runtime: runtimeOf(FAST, systemdCgroup), spec: jsonAny(SPEC_TYPE, trial(id)) };
+    // Always the same: what an agent that was killed meanwhile has left is found by the next one.
+    const id = createHash('sha256').update(`trial of ${this.scope}`).digest('hex');
+    const remove = async () => {
+      await discardTask(client, id).catch(() => undefined);
+      await client.call(METHODS.deleteContainer, { id }).catch(() => undefined);
+    };
     try {
-      await client.call(METHODS.createContainer, { container });
+      const container = { id, runtime: runtimeOf(FAST, systemdCgroup), spec: jsonAny(SPEC_TYPE, trial(id)) };
+      await client.call(METHODS.createContainer, { container }).catch(async (error: unknown) => {
+        if (!alreadyExists(error)) throw error;
+        await remove();
+        await client.call(METHODS.createContainer, { container });
+      });
       await client.call(METHODS.createTask, { containerId: id });
       return FAST;
     } catch (error) {
       log.debug('containers are made by runc', { crun: errorText(error) });
       return undefined;
     } finally {
-      await discardTask(client, id).catch(() => undefined);
-      await client.call(METHODS.deleteContainer, { id }).catch(() => undefined);
+      await remove();
     }
   }
 }

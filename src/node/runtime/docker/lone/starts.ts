@@ -5,12 +5,13 @@
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { link, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../../../../base/clock.js';
 import { deferred } from '../../../../base/deferred.js';
+import { putProgram } from '../../../../base/put-program.js';
 import { RuntimeError } from '../../runtime.js';
 import { startProgram } from './start-program.js';
 
@@ -39,9 +40,7 @@ export class Starts {
     await mkdir(this.directory, { recursive: true });
     const path = join(this.directory, PROGRAM);
     try {
-      // Another file each time: the present one may be running.
-      await writeFile(`${path}.new`, program, { mode: 0o755 });
-      await rename(`${path}.new`, path);
+      await putProgram(path, program);
       await promisify(execFile)(path);
     } catch {
       return false;
