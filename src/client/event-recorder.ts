@@ -16,6 +16,7 @@ import type { KubeObject } from '../api/object.js';
 import { EVENTS } from '../api/resource.js';
 import type { Event } from '../api/types/core-v1.js';
 import type { Client } from './client.js';
+import { EventGathering } from './event-gathering.js';
 
 export type EventType = 'Normal' | 'Warning';
 
@@ -33,8 +34,8 @@ export interface EventRecorderOptions {
   readonly host?: string;
   /** Events waiting to be written; 1 000 unless told. */
   readonly queueLimit?: number;
-  /** How long an event waits for others, in milliseconds, unless a warning comes; not at all unless told. */
-  readonly gatherMs?: number;
+  /** For who tells of each pod: events wait for others ({@link EventGathering}), unless a warning comes. */
+  readonly gathers?: boolean;
   /** Event series and objects remembered; 4 096 unless told. */
   readonly memoryLimit?: number;
 }
@@ -83,36 +84,32 @@ class BackgroundRecorder implements EventRecorder {
   private readonly buckets = new Map<string, { tokens: number; atMs: number }>();
   private readonly similar = new Map<string, { readonly messages: Set<string>; atMs: number }>();
   private draining: Promise<void> | undefined;
-  /** Aborted when nobody is to wait for more events. */
-  private gathering = new AbortController();
+  private readonly gathering: EventGathering<Pending>;
   private dropped = 0;
 
   constructor(
     private readonly deps: EventRecorderDeps,
     private readonly options: EventRecorderOptions,
-  ) {}
+  ) {
+    this.gathering = new EventGathering(deps.clock, (events) => {
+      this.queue.push(...events);
+      this.draining ??= this.drain();
+    });
+  }
 
   event(object: KubeObject, type: EventType, reason: string, message: string, fieldPath?: string): void {
-    if (this.queue.length >= (this.options.queueLimit ?? 1_000)) {
+    if (this.queue.length + this.gathering.size >= (this.options.queueLimit ?? 1_000)) {
       this.dropped += 1;
       return;
     }
     if (!this.admitted(object)) return;
-    this.queue.push({ object, type, reason, message, fieldPath, atMs: this.deps.clock.nowMs() });
-    this.draining ??= this.drain();
-    if (type === 'Warning') this.endWait();
+    this.gathering.add({ object, type, reason, message, fieldPath, atMs: this.deps.clock.nowMs() });
+    if (type === 'Warning' || !this.options.gathers) this.gathering.release();
   }
 
   async flush(): Promise<void> {
-    this.gathering.abort();
+    this.gathering.release();
     await this.draining;
-    this.gathering = new AbortController();
-  }
-
-  /** Goes on with the events that are there. */
-  private endWait(): void {
-    this.gathering.abort();
-    this.gathering = new AbortController();
   }
 
   /** The spam filter: a token bucket per object. */
@@ -132,10 +129,6 @@ class BackgroundRecorder implements EventRecorder {
     // `draining` is set before the loop can end.
     await Promise.resolve();
     while (this.queue.length > 0) {
-      const { gatherMs = 0 } = this.options;
-      const isUrgent = this.queue.some(({ type }) => type === 'Warning');
-      if (gatherMs > 0 && !isUrgent)
-        await this.deps.clock.sleep(gatherMs, this.gathering.signal).catch(() => undefined);
       const folded = this.fold(this.queue.splice(0, MAX_TOGETHER));
       await Promise.all(folded.map((events) => this.writeOrDrop(events)));
     }

@@ -23,12 +23,18 @@ export interface SharedDeps extends ControllerEnvironment {
   events(component: string): EventRecorder;
 }
 
+const TELL_OF_EACH_POD = new Set(['replicaset-controller', 'replication-controller']);
+
 /** One recorder a component, made when first asked for. */
 export function eventRecorders(environment: ControllerEnvironment): (component: string) => EventRecorder {
   const made = new Map<string, EventRecorder>();
   return (component) => {
     let recorder = made.get(component);
-    if (!recorder) made.set(component, (recorder = createEventRecorder(environment, { component })));
+    if (!recorder)
+      made.set(
+        component,
+        (recorder = createEventRecorder(environment, { component, gathers: TELL_OF_EACH_POD.has(component) })),
+      );
     return recorder;
   };
 }

@@ -10,10 +10,12 @@ import { forgetOldest } from '../../base/oldest-first.js';
 import { rfc3339, rfc3339Micro, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import type { Random } from '../../base/random.js';
 import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
 import { isNamespaceTerminating, isNotFound } from '../../api/errors.js';
 import type { Client } from '../../client/client.js';
+import { EventGathering } from '../../client/event-gathering.js';
 
 export const SCHEDULER_NAME = 'default-scheduler';
 
@@ -37,6 +39,7 @@ export interface ReporterDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
+  readonly random: Random;
 }
 
 export class Reporter {
@@ -45,20 +48,24 @@ export class Reporter {
   private readonly refusals = new Map<string, Remembered>();
   /** Conditions that wait to be written, by uid: bounded with `waiting`. */
   private readonly conditions = new Map<string, string>();
+  private readonly bindings: EventGathering<Event>;
   private stopped = false;
   private lastStamp = 0;
 
   constructor(
     private readonly deps: ReporterDeps,
     private readonly options: ReporterOptions,
-  ) {}
+  ) {
+    this.bindings = new EventGathering(deps.clock, (events) => {
+      for (const event of events) this.enqueue(() => this.create(event));
+    });
+  }
 
   /** The pod was bound to the node. */
   scheduled(pod: Pod, nodeName: string): void {
     this.forget(pod.metadata.uid);
     const message = `Successfully assigned ${pod.metadata.namespace}/${pod.metadata.name} to ${nodeName}`;
-    const event = this.event(pod, 'Normal', 'Scheduled', message, 'Binding');
-    this.enqueue(() => this.create(event));
+    if (!this.stopped) this.bindings.add(this.event(pod, 'Normal', 'Scheduled', message, 'Binding'));
   }
 
   /** The pod could not be placed or bound; `unschedulable`: because no node fits. */
@@ -110,6 +117,7 @@ export class Reporter {
   /** Drops what waits and resolves when nothing is under way. */
   async stop(): Promise<void> {
     this.stopped = true;
+    this.bindings.drop();
     this.waiting.length = 0;
     this.conditions.clear();
     await Promise.all(this.running);
@@ -158,8 +166,9 @@ export class Reporter {
   private event(pod: Pod, type: string, reason: string, message: string, action: string): Event {
     const { namespace = '', name = '' } = pod.metadata;
     const nowMs = this.deps.clock.nowMs();
-    // As client-go names events, by time; raised by one where the clock gives the same twice.
-    this.lastStamp = Math.max(this.lastStamp + 1, Math.floor(nowMs * 1000));
+    // As client-go names events, by time; raised by one where the clock gives the same twice. Chance stands for the microseconds: during a
+    // takeover two schedulers tell of the same pods.
+    this.lastStamp = Math.max(this.lastStamp + 1, Math.floor(nowMs) * 1000 + this.deps.random.int(1000));
     // What upstream's scheduler records through events.k8s.io has a precise time and no first and last one: clients that
     // sort by the latter list it before what the kubelet does next.
     return {

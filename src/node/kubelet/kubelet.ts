@@ -91,8 +91,6 @@ const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
 };
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
-/** What is told of pods waits so long for more, in milliseconds, warnings excepted: what pods need to start comes first. */
-const EVENTS_MS = 2_000;
 
 export class Kubelet implements Service {
   readonly name = 'kubelet';
@@ -118,7 +116,7 @@ export class Kubelet implements Service {
     const { nodeName } = options.context;
     this.metrics = new KubeletMetrics(clock, deps.metrics ?? noMetrics);
     this.pods = new Informer<Pod>({ client, clock, log }, PODS, { fieldSelector: `spec.nodeName=${nodeName}` });
-    this.events = createEventRecorder(deps, { component: 'kubelet', host: nodeName, gatherMs: EVENTS_MS });
+    this.events = createEventRecorder(deps, { component: 'kubelet', host: nodeName, gathers: true });
     this.queue = new WorkQueue(clock, RETRY);
     const again = (uid: string) => this.queue.add(uid);
     const event = (pod: Pod, type: EventType, reason: string, message: string, container?: string) =>

@@ -1,6 +1,7 @@
 /**
  * Brings pods' statuses to the API without holding up their work: at most one write of a pod at a time, the newest
- * status wins, and what only shows progress waits a moment for what matters, which supersedes it.
+ * status wins, and what only shows progress waits a moment for what matters, which supersedes it. Pods that begin to run
+ * one shortly after the other say so together: each write by itself costs every peer a forced write to its disk.
  *
  * The kubelet goes on from its own newest status ({@link PodState.pod} carries it) while the write is on its way, as
  * upstream's status manager does. A write that fails is tried again after {@link RETRY_MS}.
@@ -28,6 +29,9 @@ const PROGRESS_DELAY_MS = 1_000;
 const PROGRESS_SHARE = 20;
 /** … and so many at most. */
 const MAX_PROGRESS_DELAY_MS = 10_000;
+/** Milliseconds that a pod which has begun to run waits for each that is still starting, and at most. */
+const COMPANY_MS = 100;
+const MAX_COMPANY_MS = 500;
 const RETRY_MS = 5_000;
 /** How often one write is tried on a newer version of the pod before it waits. */
 const CONFLICT_TRIES = 5;
@@ -42,6 +46,9 @@ export class StatusWriter {
   private readonly jobs = new Map<PodState, Job>();
   /** What the last write took, in milliseconds. */
   private tookMs = 0;
+  /** Pods that have begun to run, and wait for others. */
+  private readonly begun = new Set<PodState>();
+  private cancelCompany: Cancel | undefined;
 
   constructor(private readonly deps: StatusWriterDeps) {}
 
@@ -60,8 +67,14 @@ export class StatusWriter {
     present.wanted = status;
     if (present.running) return;
     const urgent = matters(state.known.status, status) || state.known.metadata.deletionTimestamp !== undefined;
-    if (urgent) this.begin(state, present);
-    else present.cancel ??= this.deps.clock.timer(this.progressDelayMs, () => this.begin(state, present));
+    if (!urgent) {
+      present.cancel ??= this.deps.clock.timer(this.progressDelayMs, () => this.begin(state, present));
+      return;
+    }
+    this.begun.add(state);
+    const waitMs = hasBegun(state, status) ? Math.min(this.starting * COMPANY_MS, MAX_COMPANY_MS) : 0;
+    if (waitMs === 0) this.beginAll();
+    else this.cancelCompany ??= this.deps.clock.timer(waitMs, () => this.beginAll());
   }
 
   /** Resolves when the API has the newest status of the pod, or has no such pod. Rejects when it cannot be told. */
@@ -78,12 +91,31 @@ export class StatusWriter {
   }
 
   stop(): void {
+    this.cancelCompany?.();
+    this.begun.clear();
     for (const [state, job] of this.jobs) if (!job.running) this.drop(state, job);
   }
 
   private get progressDelayMs(): number {
     const waiting = [...this.jobs.values()].filter(({ cancel }) => cancel).length;
     return Math.min(Math.max(PROGRESS_DELAY_MS * (waiting + 1), PROGRESS_SHARE * this.tookMs), MAX_PROGRESS_DELAY_MS);
+  }
+
+  /** Pods whose start is so recent that not even its first step is written. */
+  private get starting(): number {
+    let count = 0;
+    for (const { wanted, cancel } of this.jobs.values()) if (cancel && wanted?.phase === 'Pending') count++;
+    return count;
+  }
+
+  private beginAll(): void {
+    this.cancelCompany?.();
+    this.cancelCompany = undefined;
+    for (const state of this.begun) {
+      const job = this.jobs.get(state);
+      if (job && !job.running) this.begin(state, job);
+    }
+    this.begun.clear();
   }
 
   private drop(state: PodState, job: Job): void {
@@ -174,6 +206,9 @@ export function learn(state: PodState, pod: Pod): void {
   state.known = pod;
   state.pod = state.reported ? { ...pod, status: overlayStatus(pod.status ?? {}, state.reported) } : pod;
 }
+
+const hasBegun = ({ known }: PodState, { phase }: PodStatus) =>
+  phase === 'Running' && (known.status?.phase ?? 'Pending') === 'Pending' && !known.metadata.deletionTimestamp;
 
 /** True for what others wait for: phases, readiness, running, ends, restarts, reasons of failure. */
 function matters(before: PodStatus | undefined, after: PodStatus): boolean {

@@ -42,7 +42,7 @@ describe('event recorder', () => {
       return create(...args);
     };
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
-    const recorder = createEventRecorder(deps, { component: 'test', gatherMs: 500 });
+    const recorder = createEventRecorder(deps, { component: 'test', gathers: true });
     for (const name of ['a', 'b', 'c', 'a', 'a']) recorder.event(pod(name), 'Normal', 'Started', 'It runs');
     await clock.advance(400);
     assert.equal(client.all<Event>(EVENTS).length, 0);
@@ -50,5 +50,16 @@ describe('event recorder', () => {
     const seen = client.all<Event>(EVENTS).map(({ involvedObject, count }) => `${involvedObject?.name} ${count}`);
     assert.deepEqual(new Set(seen), new Set(['a 3', 'b 1', 'c 1']));
     assert.equal(most, 3);
+  });
+
+  it('writes a warning at once, and with it what came before', async () => {
+    const clock = new ManualClock();
+    const client = new MemoryClient({ clock, random: seededRandom(1) });
+    const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
+    const recorder = createEventRecorder(deps, { component: 'test', gathers: true });
+    recorder.event(pod('a'), 'Normal', 'Created', 'It is there');
+    recorder.event(pod('a'), 'Warning', 'Failed', 'It does not run');
+    await clock.advance(1);
+    assert.deepEqual(new Set(client.all<Event>(EVENTS).map(({ reason }) => reason)), new Set(['Created', 'Failed']));
   });
 });

@@ -21,8 +21,10 @@ import { BY_CONTROLLER, BY_NAMESPACE, candidatesOf } from '../informer-set.js';
 import { isPodActive } from '../pod-state.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
 
-/** While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two writes. */
-const PROGRESS_MS = 250;
+/** While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two writes … */
+const PROGRESS_MS = 1_000;
+/** … and so often in a rollout, whose next step waits for it. */
+const ROLLOUT_PROGRESS_MS = 250;
 
 export interface ReplicaSetOptions {
   /** Pods created or deleted in one reconcile at most; 500 unless told. */
@@ -193,16 +195,23 @@ class ReplicaSetReconciler {
   private progressWait(key: string, replicaSet: ReplicaSet, status: ReplicaSetStatus): number {
     if (!isMereProgress(replicaSet, status)) return 0;
     const nowMs = this.deps.clock.monotonicMs();
-    const waitMs = (this.toldMs.get(key) ?? -PROGRESS_MS) + PROGRESS_MS - nowMs;
+    const isRollout = this.siblingsOf(replicaSet).some(
+      (other) => other.metadata.uid !== replicaSet.metadata.uid && other.spec?.replicas !== 0,
+    );
+    const waitMs = (this.toldMs.get(key) ?? -Infinity) + (isRollout ? ROLLOUT_PROGRESS_MS : PROGRESS_MS) - nowMs;
     if (waitMs > 0) return waitMs;
     this.toldMs.set(key, nowMs);
     return 0;
   }
 
-  private relatedPods(replicaSet: ReplicaSet): Pod[] {
+  /** Those of its owner, with itself. */
+  private siblingsOf(replicaSet: ReplicaSet): readonly ReplicaSet[] {
     const owner = controllerOf(replicaSet);
-    const siblings = owner ? this.replicaSets.byIndex(BY_CONTROLLER, owner.uid) : [replicaSet];
-    return siblings
+    return owner ? this.replicaSets.byIndex(BY_CONTROLLER, owner.uid) : [replicaSet];
+  }
+
+  private relatedPods(replicaSet: ReplicaSet): Pod[] {
+    return this.siblingsOf(replicaSet)
       .flatMap(({ metadata }) => this.pods.byIndex(BY_CONTROLLER, metadata.uid ?? ''))
       .filter((pod) => isPodActive(pod));
   }

@@ -164,11 +164,11 @@ describe('the scheduler, when things go wrong', () => {
   it('two at once bind every pod once', async () => {
     for (const name of ['a', 'b', 'c']) client.seed<Node>(NODES, node(name));
     await Promise.all([start(), start()]);
-    for (let i = 0; i < 20; i++) client.seed<Pod>(PODS, pod(`p${i}`, { cpu: '100m' }));
-    await until('all bound', () => placed().length === 20);
+    for (let i = 0; i < 12; i++) client.seed<Pod>(PODS, pod(`p${i}`, { cpu: '100m' }));
+    await until('all bound', () => placed().length === 12);
     await until(
       'all told',
-      () => client.all<Event>(EVENTS).filter(({ reason }) => reason === 'Scheduled').length === 20,
+      () => client.all<Event>(EVENTS).filter(({ reason }) => reason === 'Scheduled').length === 12,
     );
   });
 

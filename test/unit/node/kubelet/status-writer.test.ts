@@ -60,6 +60,27 @@ describe('statuses of pods on their way to the API', () => {
     assert.deepEqual(written, ['a', 'a', 'b', 'c', 'd']);
   });
 
+  it('go together where pods begin to run one after the other, and with the last of them at once', async () => {
+    const { clock, written, writer } = slowApi(10);
+    const states = ['a', 'b', 'c', 'd'].map((name) => newPodState(podNamed(name), false));
+    for (const state of states) writer.report(state, STARTING);
+    const counts = [];
+    for (const [i, state] of states.entries()) {
+      writer.report(state, RUNNING);
+      await clock.advance(i < 2 ? 160 : 10);
+      counts.push(written.length);
+    }
+    assert.deepEqual(counts, [0, 2, 2, 4]);
+  });
+
+  it('do not wait for others to tell of a failure', async () => {
+    const { clock, written, writer } = slowApi(10);
+    writer.report(newPodState(podNamed('starts'), false), STARTING);
+    writer.report(newPodState(podNamed('fails'), false), { phase: 'Failed' });
+    await clock.advance(10);
+    assert.deepEqual(written, ['fails']);
+  });
+
   it('show fewer steps while the API is busy', async () => {
     const { clock, written, writer } = slowApi(300);
     writer.report(newPodState(podNamed('runs'), false), RUNNING);

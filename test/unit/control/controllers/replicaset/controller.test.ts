@@ -44,12 +44,12 @@ describe('ReplicaSet controller', () => {
       availableReplicas: 3,
       observedGeneration: 1,
     });
+    await h.clock.advance(1_000);
     assert.ok(reasons(h).includes(`SuccessfulCreate: Created pod: ${pods[0]?.metadata.name}`));
   });
 
-  it('tells four times a second how many pods are ready, and at once when all are', async () => {
-    await h.run(replicaSetController(h));
-    await h.client.create(REPLICASETS, replicaSet(20));
+  /** The numbers of ready pods that are told while one becomes so each 50 ms. */
+  async function progress(): Promise<(number | undefined)[]> {
     await h.clock.advance(300);
     const told: (number | undefined)[] = [];
     for (const pod of podsOf(h)) {
@@ -58,11 +58,28 @@ describe('ReplicaSet controller', () => {
       const ready = (await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web')).status?.readyReplicas;
       if (told.at(-1) !== ready) told.push(ready);
     }
-    assert.deepEqual(told, [1, 5, 10, 15, 20]);
+    return told;
+  }
+
+  it('tells four times a second how many pods are ready while a rollout waits for it', async () => {
+    const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'Deployment', name: 'web', uid: 'u', controller: true }];
+    const web = replicaSet(20);
+    // One that is being deleted makes no pods, which would count here.
+    const old = { name: 'old', deletionTimestamp: '2026-01-01T00:00:00Z', finalizers: ['example.com/stay'] };
+    h.client.seed<ReplicaSet>(REPLICASETS, { ...web, metadata: { ...web.metadata, ownerReferences, ...old } });
+    await h.run(replicaSetController(h));
+    await h.client.create<ReplicaSet>(REPLICASETS, { ...web, metadata: { ...web.metadata, ownerReferences } });
+    assert.deepEqual(await progress(), [1, 5, 10, 15, 20]);
+  });
+
+  it('tells it each second otherwise, and at once when all are ready or one is no more', async () => {
+    await h.run(replicaSetController(h));
+    await h.client.create(REPLICASETS, replicaSet(30));
+    assert.deepEqual(await progress(), [1, 20, 30]);
     const [pod] = podsOf(h);
     await runPod(h, pod as Pod, false);
     await h.clock.advance(1);
-    assert.equal((await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web')).status?.readyReplicas, 19);
+    assert.equal((await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web')).status?.readyReplicas, 29);
   });
 
   it('keeps the pods of ReplicationControllers likewise, which select by a plain map', async () => {
