@@ -30,7 +30,11 @@ const ZEROS: Readonly<Record<string, Encoding>> = {
   '0101': 'utf-16be',
 };
 
+const isAscii = (byte = 0) => byte > 0 && byte < 0x80;
+
 function encodingOf(bytes: Uint8Array): readonly [Encoding, markLength: number] {
+  // Every mark, and every pattern, has one of its first two bytes outside of ASCII's characters.
+  if (isAscii(bytes[0]) && isAscii(bytes[1])) return ['utf-8', 0];
   const marked = MARKS.find(([, mark]) => mark.every((byte, i) => bytes[i] === byte));
   if (marked) return [marked[0], marked[1].length];
   const pattern = [...bytes.subarray(0, 4)].map((byte) => (byte === 0 ? '0' : '1')).join('');

@@ -53,12 +53,20 @@ export function changeOf(
 ): ObjectChange | undefined {
   const { value, revision } = after;
   const old = before?.value;
-  const common = { revision, atMs: stampMs(after.version), beforeMs: before ? stampMs(before.version) : 0 };
-  if (!value) return old && { ...common, kind: 'deleted', by: '', fields: [], last: old };
-  if (!old) return { ...common, kind: 'created', by: writersOf(undefined, value)[0] ?? '', fields: [] };
+  const [atMs, beforeMs] = [stampMs(after.version), before ? stampMs(before.version) : 0];
+  const change = (kind: ObjectChange['kind'], by: string, fields: readonly FieldChange[]) => ({
+    revision,
+    atMs,
+    beforeMs,
+    kind,
+    by,
+    fields,
+  });
+  if (!value) return old && { ...change('deleted', '', []), last: old };
+  if (!old) return change('created', writersOf(undefined, value)[0] ?? '', []);
   const writers = writersOf(old, value);
-  if (isMerge) return { ...common, kind: 'merged', by: writers.join(', '), fields: fieldChanges(old, value) };
-  return { ...common, kind: 'changed', by: writers[0] ?? '', fields: changesOfWrite(old, value, after) };
+  if (isMerge) return change('merged', writers.join(', '), fieldChanges(old, value));
+  return change('changed', writers[0] ?? '', changesOfWrite(old, value, after));
 }
 
 /**

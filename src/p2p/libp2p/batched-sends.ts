@@ -6,14 +6,7 @@
  * the yamux specification suggests. The bytes on the wire are those of the protocols; peers without this understand them.
  */
 import type { ConnectionEncrypter, SecuredConnection, Stream } from '@libp2p/interface';
-
-/** What is used of the `Uint8ArrayList` that libp2p passes. */
-interface ByteList {
-  readonly byteLength: number;
-  subarray(): Uint8Array;
-  consume(bytes: number): void;
-  append(bytes: Uint8Array | ByteList): void;
-}
+import { receiveDirectly, sendDirectly, type ByteList } from './short-ways.js';
 
 interface SendResult {
   readonly sentBytes: number;
@@ -93,10 +86,19 @@ export function batchedSends<Components>(
       joinSends(secured.connection);
       batchSends(secured.connection);
       readWithoutExceptions(secured.connection);
+      for (const stream of [raw, secured.connection]) sendDirectly(stream);
+      receiveDirectly(secured.connection);
       return secured;
     };
-    inner.secureInbound = async (raw, options) => batched(raw, await secureInbound(raw, options));
-    inner.secureOutbound = async (raw, options) => batched(raw, await secureOutbound(raw, options));
+    const secure =
+      (handshake: ConnectionEncrypter['secureInbound']): ConnectionEncrypter['secureInbound'] =>
+      async (raw, options) => {
+        // Before the cipher begins to listen.
+        receiveDirectly(raw);
+        return batched(raw, await handshake(raw, options));
+      };
+    inner.secureInbound = secure(secureInbound);
+    inner.secureOutbound = secure(secureOutbound);
     return inner;
   };
 }
@@ -104,19 +106,19 @@ export function batchedSends<Components>(
 /** Half of yamux' first window (256 KiB): the sender is never stopped by an announcement that waits. */
 const ANNOUNCE_BYTES = 128 * 1024;
 
-/** Announces this stream's window when half of it is used, not after each message. */
-export function announceHalfWindows(stream: Stream): void {
+/** Announces this stream's window when half of it is used, not after each message. The result is to be told how many bytes arrive. */
+export function announceHalfWindows(stream: Stream): (bytes: number) => void {
   const muxed = stream as Stream & { sendWindowUpdate?: () => void };
   const announce = muxed.sendWindowUpdate?.bind(muxed);
-  if (!announce) return;
+  if (!announce) return () => undefined;
   // The first one also accepts the stream.
   let unannounced = ANNOUNCE_BYTES;
-  stream.addEventListener('message', ({ data }) => {
-    unannounced += data.byteLength;
-  });
   muxed.sendWindowUpdate = () => {
     if (unannounced < ANNOUNCE_BYTES) return;
     unannounced = 0;
     announce();
+  };
+  return (bytes) => {
+    unannounced += bytes;
   };
 }

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import type { PeerInfo } from '../transport.js';
 import { announceHalfWindows } from './batched-sends.js';
 import { frame, FrameReader, FrameWriter } from './frames.js';
+import { receiveDirectly } from './short-ways.js';
 
 export const CHANNEL_PROTOCOL = '/skein/channel/1';
 const MAX_CHANNEL_NAME_BYTES = 256;
@@ -78,20 +79,27 @@ export function readChannel(
   maxMessageBytes: number,
   onMessage: (channel: string, message: Uint8Array) => void,
 ): void {
-  announceHalfWindows(stream);
+  receiveDirectly(stream);
   let channel: string | undefined;
-  readFrames(stream, maxMessageBytes, (message) => {
+  const onFrame = (message: Uint8Array) => {
     if (channel !== undefined) onMessage(channel, message);
     else if (message.length > MAX_CHANNEL_NAME_BYTES) throw new Error('the name of a channel is too long');
     else channel = Buffer.from(message).toString();
-  });
+  };
+  readFrames(stream, maxMessageBytes, onFrame, announceHalfWindows(stream));
 }
 
 /** Calls `onFrame` for every message of a stream; resets the stream when the framing is broken. */
-export function readFrames(stream: Stream, maxBytes: number, onFrame: (message: Uint8Array) => void): void {
+export function readFrames(
+  stream: Stream,
+  maxBytes: number,
+  onFrame: (message: Uint8Array) => void,
+  onBytes?: (count: number) => void,
+): void {
   const reader = new FrameReader(maxBytes, onFrame);
   stream.addEventListener('message', (event) => {
     try {
+      onBytes?.(event.data.byteLength);
       reader.push(event.data instanceof Uint8Array ? event.data : event.data.subarray());
     } catch (error) {
       stream.abort(error instanceof Error ? error : new Error(String(error)));

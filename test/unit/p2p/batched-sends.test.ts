@@ -15,7 +15,8 @@ describe('what is sent to a peer', () => {
     await Promise.all(peers.map((peer) => peer.stop()));
   });
 
-  it('goes out in one write for each turn of the event loop, and is answered with nothing but answers', async () => {
+  /** Resolves with what sends two messages and waits for the answer to one. */
+  async function connected(): Promise<() => Promise<void>> {
     const [one, two] = peers as [Libp2pTransport, Libp2pTransport];
     let answers = 0;
     one.onMessage('ping', () => answers++);
@@ -29,6 +30,29 @@ describe('what is sent to a peer', () => {
       await until(() => answers > before, 'the answer');
     };
     await round();
+    return round;
+  }
+
+  it('passes the streams of libp2p without an event for each', async () => {
+    const round = await connected();
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- put back below, and called on the target it is for
+    const dispatch = EventTarget.prototype.dispatchEvent;
+    let events = 0;
+    EventTarget.prototype.dispatchEvent = function (this: EventTarget, event: Event) {
+      events++;
+      return dispatch.call(this, event);
+    };
+    try {
+      for (let i = 0; i < ROUNDS; i++) await round();
+    } finally {
+      EventTarget.prototype.dispatchEvent = dispatch;
+    }
+    // Channels still say that they have sent all, three times in a round; the usual way takes fifteen.
+    assert.ok(events < 4 * ROUNDS, `${events} events for ${ROUNDS} rounds`);
+  });
+
+  it('goes out in one write for each turn of the event loop, and is answered with nothing but answers', async () => {
+    const round = await connected();
     // eslint-disable-next-line @typescript-eslint/unbound-method -- put back below, and called on the socket it is for
     const write = Socket.prototype.write;
     let writes = 0;

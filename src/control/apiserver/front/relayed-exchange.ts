@@ -175,9 +175,11 @@ export class RelayedResponse extends EventEmitter implements ApiResponse {
 
   setHeader(name: string, value: number | string | readonly string[]): this {
     validateHeaderName(name);
-    for (const one of [value].flat()) validateHeaderValue(name, String(one));
-    const known = Object.keys(this.headers).find((other) => other.toLowerCase() === name.toLowerCase());
-    if (known !== undefined && known !== name) delete this.headers[known];
+    for (const one of typeof value === 'object' ? value : [value]) validateHeaderValue(name, String(one));
+    for (const known in this.headers) {
+      const isSame = known.length === name.length && known.toLowerCase() === name.toLowerCase();
+      if (isSame && known !== name) delete this.headers[known];
+    }
     this.headers[name] = value as number | string | string[];
     return this;
   }

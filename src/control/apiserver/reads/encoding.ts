@@ -1,35 +1,17 @@
-/** JSON bytes of stored objects, made once per object version and shared by all gets, lists and watches. */
+/** JSON bytes of stored objects, shared by the gets and watches of a moment. */
 import { jsonTextOf } from '../../../store/object-text.js';
+import { RecentEncodings } from './recent-encodings.js';
 
 export type WatchEventType = 'ADDED' | 'MODIFIED' | 'DELETED';
 
-/** Entries vanish with the objects, which are frozen: a new version is a new object. */
-const encodings = new WeakMap<object, Buffer>();
-const frames = new WeakMap<object, Map<string, Buffer>>();
+const recent = new RecentEncodings();
 
-/** The object's JSON. Only frozen objects are remembered. */
-export function encodeObject(object: object): Buffer {
-  const known = encodings.get(object);
-  if (known) return known;
-  const bytes = Buffer.from(jsonTextOf(object));
-  if (Object.isFrozen(object)) encodings.set(object, bytes);
-  return bytes;
-}
-
-const LINE_END = Buffer.from('}\n');
+/** The object's JSON. */
+export const encodeObject = (object: object): Buffer => recent.of('', object, () => Buffer.from(jsonTextOf(object)));
 
 /** One line of a watch: `{"type":"ADDED","object":{…}}`. */
-export function encodeWatchFrame(type: string, object: object): Buffer {
-  let byType = frames.get(object);
-  const known = byType?.get(type);
-  if (known) return known;
-  const frame = Buffer.concat([Buffer.from(`{"type":"${type}","object":`), encodeObject(object), LINE_END]);
-  if (Object.isFrozen(object)) {
-    if (!byType) frames.set(object, (byType = new Map()));
-    byType.set(type, frame);
-  }
-  return frame;
-}
+export const encodeWatchFrame = (type: string, object: object): Buffer =>
+  recent.of(type, object, () => Buffer.from(`{"type":"${type}","object":${jsonTextOf(object)}}\n`));
 
 /** Characters of a list that are made in one go. */
 const PIECE_CHARS = 64 * 1024;

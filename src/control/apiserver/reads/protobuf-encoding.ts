@@ -1,27 +1,17 @@
-/**
- * Kubernetes' protobuf of objects, as `encoding.ts` does JSON: made once per version of a stored object and shared by all gets, lists
- * and watches.
- */
+/** Kubernetes' protobuf of objects, as `encoding.ts` does JSON. */
 import { ApiError } from '../../../api/errors.js';
 import { delimited, encodeMessage, ENVELOPE_TAIL, envelopeHead, eventHead } from '../../../api/protobuf/encode.js';
+import { RecentEncodings } from './recent-encodings.js';
 
 interface Typed {
   readonly apiVersion?: string;
   readonly kind?: string;
 }
 
-/** Entries vanish with the objects, which are frozen: a new version is a new object. */
-const messages = new WeakMap<object, Buffer>();
-const frames = new WeakMap<object, Map<string, Buffer>>();
+const recent = new RecentEncodings();
 
 /** The message without an envelope. Throws upstream's 406 for a kind that has none. */
-function messageOf(object: object): Buffer {
-  const known = messages.get(object);
-  if (known) return known;
-  const bytes = newMessageOf(object);
-  if (Object.isFrozen(object)) messages.set(object, bytes);
-  return bytes;
-}
+const messageOf = (object: object): Buffer => recent.of('', object, () => newMessageOf(object));
 
 function newMessageOf(object: object): Buffer {
   const { apiVersion = '', kind = '' } = object as Typed;
@@ -50,7 +40,7 @@ const PIECE_BYTES = 64 * 1024;
 export function* encodeList(head: Typed, items: Iterable<object>): Generator<Buffer> {
   const parts = [newMessageOf(head)];
   for (const item of items) {
-    const message = messages.get(item) ?? newMessageOf(item);
+    const message = recent.known('', item) ?? newMessageOf(item);
     parts.push(delimited(2, message.length), message);
   }
   const size = parts.reduce((sum, { length }) => sum + length, 0);
@@ -68,18 +58,11 @@ export function* encodeList(head: Typed, items: Iterable<object>): Generator<Buf
 }
 
 /** An event of a watch: its length in four bytes, then a `WatchEvent` that carries the enveloped object. */
-export function encodeWatchFrame(type: string, object: object): Buffer {
-  let byType = frames.get(object);
-  const known = byType?.get(type);
-  if (known) return known;
-  const envelope = encodeObject(object);
-  const head = eventHead(type, envelope.length);
-  const length = Buffer.alloc(4);
-  length.writeUInt32BE(head.length + envelope.length);
-  const frame = Buffer.concat([length, head, envelope]);
-  if (Object.isFrozen(object)) {
-    if (!byType) frames.set(object, (byType = new Map()));
-    byType.set(type, frame);
-  }
-  return frame;
-}
+export const encodeWatchFrame = (type: string, object: object): Buffer =>
+  recent.of(type, object, () => {
+    const envelope = encodeObject(object);
+    const head = eventHead(type, envelope.length);
+    const length = Buffer.alloc(4);
+    length.writeUInt32BE(head.length + envelope.length);
+    return Buffer.concat([length, head, envelope]);
+  });

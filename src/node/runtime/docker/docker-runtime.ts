@@ -278,7 +278,8 @@ export class DockerRuntime implements Runtime {
 
   async imageDirectory(): Promise<string | undefined> {
     if (!this.isHere) return undefined;
-    return (await this.engine.json<{ DockerRootDir?: string }>('GET', '/info')).DockerRootDir;
+    // Asked for, the engine starts three programs to learn their versions.
+    return this.features.directory ?? (await readFeatures(this.engine)).directory;
   }
 
   nameImage(id: string, reference: string): Promise<void> {

@@ -9,6 +9,8 @@ export interface EngineFeatures {
   readonly recursiveReadOnly: boolean;
   /** systemd keeps the control groups. */
   readonly bySystemd: boolean;
+  /** Where it keeps images and containers. */
+  readonly directory?: string | undefined;
 }
 
 export const PLAIN_ENGINE: EngineFeatures = {
@@ -21,15 +23,17 @@ export const PLAIN_ENGINE: EngineFeatures = {
 interface Info {
   readonly SecurityOptions?: readonly string[] | null;
   readonly CgroupDriver?: string;
+  readonly DockerRootDir?: string;
 }
 
 export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures> {
-  const { SecurityOptions, CgroupDriver } = await engine.json<Info>('GET', '/info');
+  const { SecurityOptions, CgroupDriver, DockerRootDir } = await engine.json<Info>('GET', '/info');
   const has = (name: string) => SecurityOptions?.some((option) => option.split(',').includes(`name=${name}`)) ?? false;
   return {
     remapsUsers: has('userns'),
     seLinux: has('selinux'),
     recursiveReadOnly: (await engine.apiMinor()) >= 44,
     bySystemd: CgroupDriver === 'systemd',
+    directory: DockerRootDir,
   };
 }

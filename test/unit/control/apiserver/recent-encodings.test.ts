@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { RECENT_BYTES, RecentEncodings } from '../../../../src/control/apiserver/reads/recent-encodings.js';
+
+describe('the bytes of objects that were sent', () => {
+  const bytes = (text: string) => () => Buffer.from(text);
+
+  it('are made once for each form of a frozen object, and each time of one that may change', () => {
+    const recent = new RecentEncodings();
+    const [frozen, open] = [Object.freeze({}), {}];
+    const twice = (form: string, object: object) =>
+      ['first', 'second'].map((text) => recent.of(form, object, bytes(`${form} ${text}`)).toString());
+    assert.deepEqual(twice('a', frozen), ['a first', 'a first']);
+    assert.deepEqual(twice('b', frozen), ['b first', 'b first']);
+    assert.deepEqual(twice('a', open), ['a first', 'a second']);
+  });
+
+  it('are not kept for all objects that live', () => {
+    const recent = new RecentEncodings();
+    const objects = Array.from({ length: 40 }, () => Object.freeze({}));
+    for (const object of objects) recent.of('', object, () => Buffer.allocUnsafe(RECENT_BYTES / 4));
+    assert.deepEqual(
+      objects.map((object) => recent.known('', object) !== undefined),
+      objects.map((_, at) => at >= 32),
+    );
+  });
+});
