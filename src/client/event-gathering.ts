@@ -11,6 +11,8 @@ export const EVENT_WAIT_MS = 250;
 export const MAX_EVENT_WAIT_MS = 5_000;
 /** So many are worth their write, whatever else happens. */
 export const MAX_GATHERED = 100;
+/** How long who stops waits for the last ones to be written, in milliseconds. */
+export const LAST_EVENTS_MS = 1_000;
 
 export class EventGathering<Event> {
   private events: Event[] = [];
@@ -33,17 +35,11 @@ export class EventGathering<Event> {
 
   /** Those that wait are due now. */
   release(): void {
-    const events = this.drop();
-    if (events.length > 0) this.onDue(events);
-  }
-
-  /** Those that wait will not be due. */
-  drop(): readonly Event[] {
     const { events } = this;
     this.events = [];
     this.cancel?.();
     this.cancel = undefined;
-    return events;
+    if (events.length > 0) this.onDue(events);
   }
 
   private waitAfter(waitedMs: number): void {

@@ -22,7 +22,7 @@ import {
 } from './customresourcecleanup/controller.js';
 import { daemonSetController, type DaemonSetOptions } from './daemonset/controller.js';
 import { deploymentController, type DeploymentOptions } from './deployment/controller.js';
-import { eventRecorders, type ControllerEnvironment, type SharedDeps } from './deps.js';
+import { eventRecorders, lastEvents, type ControllerEnvironment, type SharedDeps } from './deps.js';
 import { disruptionController, staleDisruptionController } from './disruption/controller.js';
 import { endpointsController, type EndpointsOptions } from './endpoints/controller.js';
 import { endpointSliceController, type EndpointSliceOptions } from './endpointslice/controller.js';
@@ -144,6 +144,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
   const informers = new InformerSet({ ...environment, log });
   const deps: SharedDeps = { ...environment, log, informers, events: eventRecorders({ ...environment, log }) };
   const controllers: Service[] = [
+    lastEvents(deps),
     bootstrapController(deps, options),
     bootstrapPolicyController(deps),
     clusterRoleAggregationController(deps),

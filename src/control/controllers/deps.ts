@@ -1,9 +1,12 @@
 /** What every controller is given. */
+import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
+import type { Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import type { Client } from '../../client/client.js';
+import { LAST_EVENTS_MS } from '../../client/event-gathering.js';
 import { createEventRecorder, type EventRecorder } from '../../client/event-recorder.js';
 import type { InformerSet } from './informer-set.js';
 
@@ -20,7 +23,7 @@ export interface ControllerEnvironment {
 export interface SharedDeps extends ControllerEnvironment {
   readonly informers: InformerSet;
   /** Records Events as one component, e.g. `replicaset-controller`. The same recorder for the same name. */
-  events(component: string): EventRecorder;
+  readonly events: (component: string) => EventRecorder;
 }
 
 const TELL_OF_EACH_POD = new Set(['replicaset-controller', 'replication-controller']);
@@ -38,3 +41,10 @@ export function eventRecorders(environment: ControllerEnvironment): (component: 
     return recorder;
   };
 }
+
+/** Writes the Events that still wait, when it is stopped after the controllers. */
+export const lastEvents = ({ clock, events }: SharedDeps): Service => ({
+  name: 'last-events',
+  start: () => Promise.resolve(),
+  stop: () => waitAtMost(clock, LAST_EVENTS_MS, Promise.all([...TELL_OF_EACH_POD].map((one) => events(one).flush()))),
+});

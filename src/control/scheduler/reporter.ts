@@ -6,6 +6,7 @@
  * `tools/events`: a precise time, an action, and a series instead of a count), and each of many thousand bindings is told of,
  * several at a time and without the limits for one object's events that other components need (`tools/record`).
  */
+import { waitAtMost } from '../../base/at-most.js';
 import { forgetOldest } from '../../base/oldest-first.js';
 import { rfc3339, rfc3339Micro, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -15,7 +16,7 @@ import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
 import { isNamespaceTerminating, isNotFound } from '../../api/errors.js';
 import type { Client } from '../../client/client.js';
-import { EventGathering } from '../../client/event-gathering.js';
+import { EventGathering, LAST_EVENTS_MS } from '../../client/event-gathering.js';
 
 export const SCHEDULER_NAME = 'default-scheduler';
 
@@ -114,10 +115,11 @@ export class Reporter {
     this.conditions.delete(uid);
   }
 
-  /** Drops what waits and resolves when nothing is under way. */
+  /** Writes for a moment more, drops what waits then, and resolves when nothing is under way. */
   async stop(): Promise<void> {
+    this.bindings.release();
     this.stopped = true;
-    this.bindings.drop();
+    await waitAtMost(this.deps.clock, LAST_EVENTS_MS, Promise.all(this.running));
     this.waiting.length = 0;
     this.conditions.clear();
     await Promise.all(this.running);
@@ -225,8 +227,8 @@ export class Reporter {
       try {
         await write();
       } catch (error) {
-        // The pod may well be gone by now, or go with its namespace.
-        if (isNotFound(error) || isNamespaceTerminating(error)) continue;
+        // The pod may well be gone by now, or go with its namespace; a scheduler that was deposed may write nothing.
+        if (isNotFound(error) || isNamespaceTerminating(error) || this.stopped) continue;
         this.deps.log.warn('scheduling report not written', { error: errorText(error) });
       }
     }

@@ -6,6 +6,7 @@
  * next start adopts them. What the runtime has of pods that the API does not know is ended, once the informer is synced
  * and `isCurrent` says that this peer's state can be believed.
  */
+import { waitAtMost } from '../../base/at-most.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -16,6 +17,7 @@ import { WorkQueue } from '../../base/work-queue.js';
 import { PODS } from '../../api/resource.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
+import { LAST_EVENTS_MS } from '../../client/event-gathering.js';
 import { createEventRecorder, type EventRecorder, type EventType } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
 import type { ImageManager } from '../images/image-manager.js';
@@ -189,6 +191,7 @@ export class Kubelet implements Service {
     for (const state of this.states.values()) state.ending.abort(new Error('the kubelet stops'));
     await this.pods.stop();
     await Promise.all(this.loops);
+    await waitAtMost(this.deps.clock, LAST_EVENTS_MS, this.events.flush());
   }
 
   /** The pods of this node as the API has them, newest status included. */

@@ -91,8 +91,8 @@ export class StatusWriter {
   }
 
   stop(): void {
-    this.cancelCompany?.();
     this.begun.clear();
+    this.beginAll();
     for (const [state, job] of this.jobs) if (!job.running) this.drop(state, job);
   }
 

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { CommandError, type Command } from '../../base/command.js';
 import { parseIp } from '../../base/ipv4.js';
 import { formatIp6 } from '../../base/ipv6.js';
+import { errorText, type Logger } from '../../base/log.js';
 import { addAddress, addDefaultRoute, addNeighbour, addVeth, setHairpin, setUp, showLink } from './netlink/messages.js';
 import type { Namespace, Netlink } from './netlink/relay.js';
 
@@ -36,21 +37,25 @@ export function hardwareAddress(address: string): string {
   return ['0a', '58', ...(digits.match(/../g) ?? [])].join(':');
 }
 
-/** By programs where there is no `netlink`. */
+/** By programs where there is no `netlink`, or that fails. */
 export async function attachSandbox(
-  { command, netlink }: { readonly command: Command; readonly netlink?: Netlink | undefined },
+  {
+    command,
+    netlink,
+    log,
+  }: { readonly command: Command; readonly netlink?: Netlink | undefined; readonly log: Logger },
   sandboxId: string,
   to: Attachment,
 ): Promise<void> {
   const veth = vethName(sandboxId);
-  const attach = () => (netlink ? attachByNetlink(netlink, veth, to) : attachByPrograms(command, veth, to));
   if (to.replace) await detachSandbox(command, sandboxId);
   try {
-    await attach();
-  } catch {
+    await (netlink ? attachByNetlink(netlink, veth, to) : attachByPrograms(command, veth, to));
+  } catch (error) {
+    log.info('a pod is connected by a second try', { sandbox: sandboxId, error: errorText(error) });
     // Left over from an attempt that was cut short, or from a sandbox process that is gone.
     await detachSandbox(command, sandboxId);
-    await attach();
+    await attachByPrograms(command, veth, to);
   }
 }
 

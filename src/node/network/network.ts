@@ -215,10 +215,10 @@ export class NodeNetwork implements Service {
 
   /**
    * Connects the network namespace of process `pid` and returns the pod's addresses. Idempotent. Throws
-   * {@link NetworkNotReadyError}, `AddressesExhaustedError`, `NetlinkError` or `CommandError`; a failure holds no more addresses than before.
+   * {@link NetworkNotReadyError}, `AddressesExhaustedError` or `CommandError`; a failure holds no more addresses than before.
    */
   async attach(sandboxId: string, pid: number): Promise<readonly string[]> {
-    const { command, clock, metrics } = this.deps;
+    const { command, clock, log, metrics } = this.deps;
     const known = this.attached.get(sandboxId);
     const present = this.pool.addressOf(sandboxId) ?? (await this.adopt(sandboxId, pid));
     const { identity, cidr, mtu } = this.usable();
@@ -230,7 +230,10 @@ export class NodeNetwork implements Service {
       const ipv6 = this.ipv6Of(identity, address);
       const to = { bridge: this.settings.bridge, gateway: formatIp(gatewayOf(cidr)), address, mtu, pid, ipv6 };
       try {
-        await attachSandbox({ command, netlink: this.netlink }, sandboxId, { ...to, replace: known !== undefined });
+        await attachSandbox({ command, log, netlink: this.netlink }, sandboxId, {
+          ...to,
+          replace: known !== undefined,
+        });
       } catch (error) {
         await detachSandbox(command, sandboxId);
         if (!present) await this.pool.release(sandboxId);

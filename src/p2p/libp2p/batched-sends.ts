@@ -86,6 +86,7 @@ export function batchedSends<Components>(
       joinSends(secured.connection);
       batchSends(secured.connection);
       readWithoutExceptions(secured.connection);
+      // Both take all that they are given: the one as a single piece, the other into its batch.
       for (const stream of [raw, secured.connection]) sendDirectly(stream);
       receiveDirectly(secured.connection);
       return secured;

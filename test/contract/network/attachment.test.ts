@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { runOrThrow, systemCommand, type Command } from '../../../src/base/command.js';
+import { silentLogger } from '../../../src/base/log.js';
 import { attachSandbox, detachSandbox } from '../../../src/node/network/attachment.js';
 import { showLink } from '../../../src/node/network/netlink/messages.js';
 import { NetlinkRelay, type Netlink } from '../../../src/node/network/netlink/relay.js';
@@ -71,7 +72,7 @@ describe('a pod on the bridge', function () {
       send: (namespace, messages) => relay.send(namespace ?? pid, messages),
       set: (namespace, name, value) => relay.set(namespace ?? pid, name, value),
     };
-    return { command, netlink: way === 'netlink' ? netlink : undefined };
+    return { command, log: silentLogger, netlink: way === 'netlink' ? netlink : undefined };
   }
 
   for (const way of ['netlink', 'programs'] as const) {
@@ -115,6 +116,14 @@ describe('a pod on the bridge', function () {
     });
   }
 
+  it('is connected by programs when the one that speaks to the kernel is gone for good', async () => {
+    const machine = await machineBy('netlink');
+    relay.close();
+    await rm(join(directory, 'relay'));
+    await attachSandbox(machine, 'one', { ...TO, pid: (await start()).pid });
+    assert.equal((await machine.command.run('curl', ['--silent', '--max-time', '1', TO.address])).code, REFUSED);
+  });
+
   for (const ipv6 of [undefined, IPV6]) {
     it(`is the same to the kernel by netlink and by programs, ${ipv6 ? 'with' : 'without'} IPv6`, async () => {
       const seenBy = async (way: 'netlink' | 'programs') => {
@@ -122,7 +131,9 @@ describe('a pod on the bridge', function () {
         const { pid } = await start();
         // As a container engine leaves it.
         await runOrThrow(inside(pid), 'sysctl', ['-qw', 'net.ipv6.conf.all.disable_ipv6=1']);
-        await attachSandbox(machine, 'one', { ...TO, pid, ipv6 });
+        // No other way stands in.
+        const command: Command = way === 'netlink' ? { run: () => assert.fail('a program was run') } : machine.command;
+        await attachSandbox({ ...machine, command }, 'one', { ...TO, pid, ipv6 });
         const ip = (where: Command, line: string) => runOrThrow(where, 'ip', ['-details', ...line.split(' ')]);
         const port = await ip(machine.command, '-json link show type veth');
         const [{ ifname, mtu, master, flags, linkinfo }] = JSON.parse(port) as [Port];
@@ -174,6 +185,10 @@ describe('a pod on the bridge', function () {
       process.kill(pid, 'SIGKILL');
       await assert.rejects(waiting, /it ended/);
       assert.deepEqual(await relay.send(undefined, [showLink('lo')]), [{ error: 0, index: 1 }]);
+    });
+
+    it('does not take a container without a process for the machine', async () => {
+      await assert.rejects(relay.send(0, [showLink('lo')]), /there is no process/);
     });
 
     it('refuses what is too much for it, and goes on', async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { Socket } from 'node:net';
+import { createHash, randomBytes } from 'node:crypto';
+import { connect, createServer, Socket, type AddressInfo } from 'node:net';
 import type { Libp2pTransport } from '../../../src/p2p/libp2p/transport.js';
 import { libp2pPeer, until } from '../../contract/transport/libp2p-peers.js';
 
@@ -49,6 +50,51 @@ describe('what is sent to a peer', () => {
     }
     // Channels still say that they have sent all, three times in a round; the usual way takes fifteen.
     assert.ok(events < 4 * ROUNDS, `${events} events for ${ROUNDS} rounds`);
+  });
+
+  it('arrives whole and in order over a way that takes little at a time', async () => {
+    const [one, two] = peers as [Libp2pTransport, Libp2pTransport];
+    const [host = '', port] = (two.self.addresses[0] ?? '').split(':');
+    const sockets: Socket[] = [];
+    const narrow = createServer((from) => {
+      const to = connect(Number(port), host);
+      sockets.push(from, to);
+      for (const socket of [from, to]) socket.on('error', () => undefined);
+      to.pipe(from);
+      from.on('data', (data) => {
+        from.pause();
+        to.write(data, () => setTimeout(() => from.resume(), 1));
+      });
+    });
+    await new Promise<void>((resolve) => narrow.listen(0, '127.0.0.1', resolve));
+    try {
+      one.addAddresses({ id: two.self.id, addresses: [`127.0.0.1:${(narrow.address() as AddressInfo).port}`] });
+      await until(() => one.peers().length === 1 && two.peers().length === 1, 'to connect');
+      // Channels enough that their windows together are more than the kernel's buffers hold.
+      const channels = Array.from({ length: 40 }, (_, at) => ({
+        name: `c${at}`,
+        sent: createHash('sha1'),
+        got: createHash('sha1'),
+      }));
+      let missing = 0;
+      for (const { name, sent, got } of channels) {
+        two.onMessage(name, (_from, message) => {
+          got.update(message);
+          missing--;
+        });
+        for (const bytes of [1, 300_000, 70, 65_519, 5_000]) {
+          const message = randomBytes(bytes);
+          sent.update(message);
+          assert.ok(one.send(two.self.id, name, message));
+          missing++;
+        }
+      }
+      await until(() => missing === 0, 'all messages');
+      for (const { sent, got } of channels) assert.equal(got.digest('hex'), sent.digest('hex'));
+    } finally {
+      for (const socket of sockets) socket.destroy();
+      narrow.close();
+    }
   });
 
   it('goes out in one write for each turn of the event loop, and is answered with nothing but answers', async () => {

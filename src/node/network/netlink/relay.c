@@ -9,7 +9,8 @@
  *
  * Needs no library. Build for each architecture:
  *   gcc -Os -nostdlib -static -ffreestanding -fno-builtin -fno-pie -no-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
- *     -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack -s -o relay relay.c && objcopy -R .comment relay
+ *     -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack,-Tbss=0x420000 -s -o relay relay.c && objcopy -R .comment relay
+ * (Older kernels refuse a program whose variables begin in the middle of a page that its file does not have.)
  * The bytes are in relay-program.ts.
  */
 #include <errno.h>

@@ -55,6 +55,9 @@ class Running {
   ) {
     // Not meant by a Ctrl-C that ends this process in good order.
     this.child = spawn(path, [], { stdio: ['pipe', 'pipe', 'ignore'], detached: true });
+    this.child.on('error', () => undefined);
+    // Without free file descriptors there are not even streams.
+    if (!(this.child.stdout as Readable | undefined)) throw new NetlinkError(`${path} could not be started`);
     this.child.on('error', (error) => this.end(error.message)).on('close', () => this.end('it ended'));
     this.child.stdin.on('error', () => undefined);
     this.child.stdout.on('data', (data: Buffer) => this.read(data));

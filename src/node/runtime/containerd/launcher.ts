@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { chmod, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
+import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
 import { putProgram } from '../../../base/put-program.js';
@@ -41,6 +42,7 @@ export interface LauncherSettings {
   readonly program?: string | undefined;
 }
 
+const CLOSE_MS = 3_000;
 /** Users of images that are remembered. */
 const MAX_USERS = 200;
 /** Containers of one pod share the process that watches over them. */
@@ -95,9 +97,13 @@ export class Launcher {
     void this.runtime();
   }
 
-  /** Resolves when nothing of its own is under way. */
-  async close(): Promise<void> {
-    await this.program.settled();
+  /** Leaves nothing of a trial behind, unless containerd hangs. */
+  close(): Promise<void> {
+    return waitAtMost(
+      this.deps.clock,
+      CLOSE_MS,
+      this.program.settled().then(() => this.program.removeTrial()),
+    );
   }
 
   private runtime(): Promise<object> {

@@ -1,6 +1,7 @@
 /** The program by which containerd makes containers: `runc`, or `crun`, which takes half as much processor time and refuses some machines. */
 import { createHash } from 'node:crypto';
 import { errorText, type Logger } from '../../../base/log.js';
+import { RuntimeError } from '../runtime.js';
 import { jsonAny, messages, METHODS, type Any } from './api.js';
 import { alreadyExists, type ContainerdClient } from './client.js';
 import { discardTask } from './tasks.js';
@@ -31,28 +32,38 @@ export class OciProgram {
     return runtimeOf(await this.found, systemdCgroup);
   }
 
+  /** Removes the container of a trial, also one that an agent has left that was killed meanwhile. */
+  async removeTrial(): Promise<void> {
+    const { client } = this.deps;
+    await discardTask(client, this.trialId).catch(() => undefined);
+    await client.call(METHODS.deleteContainer, { id: this.trialId }).catch(() => undefined);
+  }
+
+  private get trialId(): string {
+    return createHash('sha256').update(`trial of ${this.scope}`).digest('hex');
+  }
+
   private async choose(systemdCgroup: boolean, trial: (id: string) => object): Promise<string | undefined> {
     const { client, log } = this.deps;
-    // Always the same: what an agent that was killed meanwhile has left is found by the next one.
-    const id = createHash('sha256').update(`trial of ${this.scope}`).digest('hex');
-    const remove = async () => {
-      await discardTask(client, id).catch(() => undefined);
-      await client.call(METHODS.deleteContainer, { id }).catch(() => undefined);
-    };
+    const id = this.trialId;
+    let isAnswer = true;
     try {
       const container = { id, runtime: runtimeOf(FAST, systemdCgroup), spec: jsonAny(SPEC_TYPE, trial(id)) };
       await client.call(METHODS.createContainer, { container }).catch(async (error: unknown) => {
         if (!alreadyExists(error)) throw error;
-        await remove();
+        await this.removeTrial();
         await client.call(METHODS.createContainer, { container });
       });
       await client.call(METHODS.createTask, { containerId: id });
       return FAST;
     } catch (error) {
+      isAnswer = !(error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE');
       log.debug('containers are made by runc', { crun: errorText(error) });
       return undefined;
     } finally {
-      await remove();
+      await this.removeTrial();
+      // That containerd was away says nothing of crun: the next container asks again.
+      if (!isAnswer) this.found = undefined;
     }
   }
 }

@@ -161,15 +161,13 @@ describe('the scheduler, when things go wrong', () => {
     assert.equal(bindings(), 3);
   });
 
-  it('two at once bind every pod once', async () => {
+  it('two at once bind every pod once, and have told so when they have stopped', async () => {
     for (const name of ['a', 'b', 'c']) client.seed<Node>(NODES, node(name));
-    await Promise.all([start(), start()]);
-    for (let i = 0; i < 12; i++) client.seed<Pod>(PODS, pod(`p${i}`, { cpu: '100m' }));
-    await until('all bound', () => placed().length === 12);
-    await until(
-      'all told',
-      () => client.all<Event>(EVENTS).filter(({ reason }) => reason === 'Scheduled').length === 12,
-    );
+    const both = await Promise.all([start(), start()]);
+    for (let i = 0; i < 20; i++) client.seed<Pod>(PODS, pod(`p${i}`, { cpu: '100m' }));
+    await until('all bound', () => placed().length === 20);
+    await Promise.all(both.map((scheduler) => scheduler.stop()));
+    assert.equal(client.all<Event>(EVENTS).filter(({ reason }) => reason === 'Scheduled').length, 20);
   });
 
   it('says of a placed pod nothing that was true before', async () => {
