@@ -188,7 +188,6 @@ async function listFigures(parts: Parts, context: Context): Promise<Figure[]> {
   const first = await fetchBytes(server.address.port, path).finally(() => clearInterval(looks));
   const again: number[] = [];
   for (let i = 0; i < 5; i++) again.push((await fetchBytes(server.address.port, path)).ms);
-  const encodedMiB = heapMiB() - beforeMiB - heldMiB;
   const size = `${round(first.bytes / 2 ** 20)} MiB of JSON`;
   const goal = { text: '≤ 1 s', atMost: 1000, of: 'value' } as const;
   const what = `list of ${PODS} pods`;
@@ -208,7 +207,7 @@ async function listFigures(parts: Parts, context: Context): Promise<Figure[]> {
       unit: 'MiB',
       better: 'lower',
       skein: round(heldMiB),
-      note: `with log and watch history; once listed, ${round(encodedMiB)} MiB more of shared encodings`,
+      note: 'with log and watch history',
     },
   ];
 }

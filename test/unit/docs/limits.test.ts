@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { EVENT_WAIT_MS, MAX_EVENT_WAIT_MS, MAX_GATHERED } from '../../../src/client/event-gathering.js';
+import { RECENT_BYTES } from '../../../src/control/apiserver/reads/recent-encodings.js';
 import { DEFAULT_READ_LIMITS } from '../../../src/control/apiserver/reads/object-reads.js';
 import { DEFAULT_WATCH_LIMITS } from '../../../src/control/apiserver/http/watch-stream.js';
 import { DEFAULT_TIMING, HEARTBEAT_MS } from '../../../src/p2p/membership.js';
@@ -66,6 +68,8 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
   ],
   ['writers of one object that its document tells apart', count(MAX_WRITERS)],
   ['heartbeat; silence that makes a suspect', time(DEFAULT_TIMING.timeoutMs), time(DEFAULT_TIMING.confirmMs)],
+  ['Events of pods being made', time(EVENT_WAIT_MS), time(MAX_EVENT_WAIT_MS), count(MAX_GATHERED)],
+  ['bytes of objects that were sent', `${RECENT_BYTES / 2 ** 20} MiB`],
   ['dead peers remembered', count(DEFAULT_TIMING.maxDead)],
 ];
 
