@@ -11,7 +11,6 @@ import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.js';
-import { deferred } from '../base/deferred.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
 import { systemRandom } from '../base/random.js';
@@ -21,6 +20,7 @@ import { PrometheusMetrics } from '../observability/metrics.js';
 import { OtlpTracer } from '../observability/tracing.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { LevelDisk } from '../store/level-disk.js';
+import type { Replica } from '../store/replication/replica.js';
 import { SealedDisk } from '../store/sealed-disk.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
@@ -67,15 +67,16 @@ export async function runAgent(
   const names = () => machineNames(config, address, { name: hostname(), searches: resolver.settings.searches });
   await preflight(config, listenHostOf(config, address));
   const enrolment = await enrol(base, config, names());
-  const failure = deferred<never>();
-  failure.promise.catch(() => undefined);
-  const agent = await assemble(base, config, { address, names, kernelEvents }, enrolment, (error) =>
-    failure.reject(error),
-  );
+  const failure = new AbortController();
+  const place = { address, names, kernelEvents };
+  const { agent, replica } = await assemble(base, config, place, enrolment, (error) => failure.abort(error));
+  // Also while it starts: some parts do that by asking the sequencer.
+  const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => replica.windDown());
   await tracing?.start();
   try {
     await agent.start();
   } catch (error) {
+    failure.signal.throwIfAborted();
     throw plainStartError(error);
   }
   log.info('ready', {
@@ -85,7 +86,8 @@ export async function runAgent(
   });
   onReady?.();
   try {
-    await Promise.race([failure.promise, aborted(signal)]);
+    await ending;
+    failure.signal.throwIfAborted();
   } finally {
     await agent.stop();
     await tracing?.stop();
@@ -133,7 +135,7 @@ async function assemble(
   { address, names, kernelEvents }: Place,
   enrolment: Enrolment,
   onFailure: (error: unknown) => void,
-): Promise<Service> {
+): Promise<{ readonly agent: Service; readonly replica: Replica }> {
   const { identity } = enrolment;
   const registry = KindRegistry.load();
   const gate = new Gate();
@@ -218,7 +220,7 @@ async function assemble(
     damage,
     node,
   ];
-  return new ServiceGroup('agent', services, base.log);
+  return { agent: new ServiceGroup('agent', services, base.log), replica };
 }
 
 /** What a new address of this machine leads to; its Node object follows by itself. */

@@ -59,6 +59,8 @@ export interface ReplicaOptions {
   readonly inviteMs: number;
   /** How long a request waits for a sequencer and its answer, in milliseconds. */
   readonly requestMs: number;
+  /** How long requests still wait for a sequencer to appear once this peer is about to end, in milliseconds. */
+  readonly windDownMs: number;
   /** How long a forwarded request goes unanswered before it is sent again, in milliseconds. */
   readonly resendMs: number;
   /** Size of one synchronisation message, in bytes. */
@@ -88,6 +90,7 @@ export const DEFAULT_REPLICA_OPTIONS: ReplicaOptions = {
   bootGraceMs: 1_500,
   inviteMs: 2_000,
   requestMs: 10_000,
+  windDownMs: 2_000,
   resendMs: 1_000,
   syncChunkBytes: 1 << 20,
   sliceRecords: 500,

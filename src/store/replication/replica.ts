@@ -162,6 +162,11 @@ export class Replica implements Service, ObjectStore {
     this.evaluate();
   }
 
+  /** This peer is about to end: see {@link Requests.windDown}. */
+  windDown(): void {
+    this.requests.windDown();
+  }
+
   async stop(): Promise<void> {
     if (this.stopped) return;
     this.detach();

@@ -64,6 +64,9 @@ export class Requests {
   private asked: Read | undefined;
   private next: Read | undefined;
   private readSequence = 0;
+  private cancelPatience: Cancel | undefined;
+  /** Set once nothing waits any more for a sequencer that is not there: what requests are told then. */
+  private hopeless: string | undefined;
 
   constructor(
     private readonly context: ReplicaContext,
@@ -153,10 +156,28 @@ export class Requests {
     if (this.next) this.ask();
   }
 
-  /** Rejects everything that waits. */
+  /**
+   * This peer is about to end. Its parts stop one after the other, each when its requests have ended: after the time that a
+   * takeover needs, none of them waits for a sequencer any more. One that is there is asked as ever.
+   */
+  windDown(): void {
+    if (this.hopeless !== undefined) return;
+    this.cancelPatience ??= this.context.clock.timer(this.context.options.windDownMs, () => {
+      this.hopeless = 'this peer is stopping, and no sequencer is in reach';
+      this.retry();
+    });
+  }
+
+  /** Rejects everything that waits. What comes later waits for no sequencer, as after a failure of the disk. */
   stop(): void {
     const why = 'the replica is stopping';
+    this.hopeless = why;
+    this.cancelPatience?.();
     for (const entry of this.pending.values()) this.giveUp(entry, why);
+    this.refuseReads(why);
+  }
+
+  private refuseReads(why: string): void {
     for (const read of [this.asked, this.next]) {
       for (const { reject, cancel } of read?.waiting ?? []) {
         cancel();
@@ -177,7 +198,10 @@ export class Requests {
     const { answering: epoch, reign } = this.locate;
     entry.sentMs = this.context.clock.monotonicMs();
     entry.sentTo = undefined;
-    if (!epoch) return;
+    if (!epoch) {
+      if (this.hopeless !== undefined) this.giveUp(entry, this.hopeless);
+      return;
+    }
     if (!reign) {
       const { id, request, full } = entry;
       if (this.context.send(epoch.leader, { t: 'write', id, request, full })) sent(entry, epoch);
@@ -248,7 +272,10 @@ export class Requests {
     const { answering: epoch, reign } = this.locate;
     read.sentMs = this.context.clock.monotonicMs();
     read.sentTo = undefined;
-    if (!epoch) return;
+    if (!epoch) {
+      if (this.hopeless !== undefined) this.refuseReads(this.hopeless);
+      return;
+    }
     if (!reign) {
       if (this.context.send(epoch.leader, { t: 'read', n: read.n })) read.sentTo = epoch;
       return;
