@@ -10,11 +10,13 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.js';
+import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
 import { METHODS } from '../../../src/node/runtime/containerd/api.js';
 import { ContainerdClient } from '../../../src/node/runtime/containerd/client.js';
 import { ownPlatform } from '../../../src/node/runtime/containerd/manifests.js';
+import { OciProgram } from '../../../src/node/runtime/containerd/oci-program.js';
 import type { ContainerConfig, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
 import { startContainerd } from '../../../src/testing/containerd-host.js';
 import { busyboxRoot } from '../../../src/testing/docker-host.js';
@@ -137,6 +139,38 @@ describe('containerd under pods', function () {
       await runtime.stop();
       await host.stop();
       await rm(stateDirectory, { recursive: true, force: true });
+    }
+  });
+
+  it('is rid of the trial of crun that a killed agent left, and tries again', async function () {
+    const host = await startContainerd();
+    if ('unavailable' in host) {
+      process.stderr.write(`SKIPPED containerd under pods: ${host.unavailable}\n`);
+      this.skip();
+    }
+    const client = new ContainerdClient(systemClock, host.address, 'skein');
+    const count = async () =>
+      (await client.call<{ containers: object[] }>(METHODS.listContainers, {})).containers.length;
+    /** Tries, and resolves when the trial has its container; `then` stands for the making of its process. */
+    const trial = (then: () => Promise<never>) => {
+      const reached = deferred<void>();
+      const call: ContainerdClient['call'] = (method, ...rest) => {
+        if (method !== METHODS.createTask) return client.call(method, ...rest);
+        reached.resolve();
+        return then();
+      };
+      const program = new OciProgram({ client: { call }, log: silentLogger }, 'auto', 'left');
+      return { reached: reached.promise, chosen: program.runtime(false, () => ({})) };
+    };
+    try {
+      await trial(() => new Promise(() => undefined)).reached;
+      assert.equal(await count(), 1);
+      const next = trial(() => Promise.reject(new Error('there is no crun')));
+      await Promise.all([next.reached, next.chosen]);
+      assert.equal(await count(), 0);
+    } finally {
+      client.close();
+      await host.stop();
     }
   });
 });

@@ -27,6 +27,9 @@ export const isNotFound = (error: unknown): boolean =>
   error instanceof ContainerdError && error.status === STATUS.notFound;
 export const alreadyExists = (error: unknown): boolean =>
   error instanceof ContainerdError && error.status === STATUS.alreadyExists;
+/** Not a call that took too long: containerd may be well, and what it waits for hang. */
+export const isAway = (error: unknown): boolean =>
+  error instanceof ContainerdError && error.status === STATUS.unavailable;
 
 /** For what is to be gone afterwards. */
 export const unlessGone = (error: unknown): undefined => {

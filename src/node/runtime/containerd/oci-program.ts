@@ -1,9 +1,8 @@
 /** The program by which containerd makes containers: `runc`, or `crun`, which takes half as much processor time and refuses some machines. */
 import { createHash } from 'node:crypto';
 import { errorText, type Logger } from '../../../base/log.js';
-import { RuntimeError } from '../runtime.js';
 import { jsonAny, messages, METHODS, type Any } from './api.js';
-import { alreadyExists, type ContainerdClient } from './client.js';
+import { alreadyExists, isAway, type ContainerdClient } from './client.js';
 import { discardTask } from './tasks.js';
 
 const RUNTIME = 'io.containerd.runc.v2';
@@ -15,7 +14,7 @@ export class OciProgram {
   private found: Promise<string | undefined> | undefined;
 
   constructor(
-    private readonly deps: { readonly client: ContainerdClient; readonly log: Logger },
+    private readonly deps: { readonly client: Pick<ContainerdClient, 'call'>; readonly log: Logger },
     private readonly wanted: string | undefined,
     /** Sets the agents of one containerd apart. */
     private readonly scope: string,
@@ -57,7 +56,7 @@ export class OciProgram {
       await client.call(METHODS.createTask, { containerId: id });
       return FAST;
     } catch (error) {
-      isAnswer = !(error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE');
+      isAnswer = !isAway(error);
       log.debug('containers are made by runc', { crun: errorText(error) });
       return undefined;
     } finally {

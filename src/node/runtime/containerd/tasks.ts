@@ -7,7 +7,7 @@ const SIGKILL = 9;
 export const KILL_MS = 30_000;
 
 /** Ends a process, also one that waits for its start, and lets go of it; does nothing where there is none. */
-export async function discardTask(client: ContainerdClient, containerId: string): Promise<void> {
+export async function discardTask(client: Pick<ContainerdClient, 'call'>, containerId: string): Promise<void> {
   const end = client.call(METHODS.wait, { containerId }, { timeoutMs: KILL_MS }).catch(unlessGone);
   // It may have ended, which some versions call not found, and others a failure.
   await client.call(METHODS.kill, { containerId, signal: SIGKILL }).catch(() => undefined);
