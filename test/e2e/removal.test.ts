@@ -6,7 +6,7 @@ import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ROOT } from './harness/lab.js';
-import { localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
+import { ADDRESS, localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from './harness/wait.js';
@@ -26,6 +26,10 @@ describe('a removed peer', function () {
     return one;
   };
   const namesOf = (items: readonly Json[]) => items.map(({ name }): string => name).toSorted();
+  const warned = (one: LocalAgent, words: string) =>
+    eventually(`${one.name} to warn "${words}"`, WAIT_MS, async () =>
+      (await one.status()).warnings.some((text: string) => text.includes(words)),
+    );
 
   before('three agents', async () => {
     assert(existsSync(MAIN), 'there is no build: run scripts/setup first');
@@ -72,6 +76,7 @@ describe('a removed peer', function () {
     assert.equal(await agent(1).skein(MAIN, 'peer', 'remove', 'peer-3'), 'peer "peer-3" removed; 2 registered');
     await eventually('the removed agent to end', WAIT_MS, () => Promise.resolve(!agent(3).running));
     assert.match(await agent(3).log, /this machine was removed from the cluster; to bring it back, empty .* new token/);
+    assert.doesNotMatch(await agent(3).log, /no sequencer answered in time/, 'it waited for what cannot come');
     for (const one of [agent(1), agent(2)]) {
       await eventually(`${one.name} to forget it`, WAIT_MS, async () => {
         const { peers, registered, warnings } = await one.status();
@@ -87,6 +92,7 @@ describe('a removed peer', function () {
     const { code, stderr } = await agent(3).runToEnd(MAIN);
     assert.equal(code, 1, stderr);
     assert.match(stderr, /this machine was removed from the cluster/);
+    assert.doesNotMatch(stderr, /no sequencer answered in time/, 'it waited for what cannot come');
   });
 
   it('comes back with an empty data directory and a new token, under its old name', async () => {
@@ -112,16 +118,13 @@ describe('a removed peer', function () {
     await agent(1).start(MAIN);
     await Promise.all([agent(1), agent(3)].map((one) => one.ready(2)));
     await agent(2).start(MAIN);
-    await eventually('the removed peer to be told', WAIT_MS, async () => {
-      const { warnings } = await agent(2).status();
-      return warnings.some((text: string) => /refuses this one: removed from the cluster/.test(text));
-    });
-    const { warnings, peers } = await agent(1).status();
-    assert(
-      warnings.some((text: string) => /is refused: removed from the cluster/.test(text)),
-      warnings.join('\n'),
-    );
-    assert.deepEqual(namesOf(peers), ['peer-1', 'peer-3']);
-    assert.match(await agent(1).log, /WARN +refused a peer/);
+    // Whom it dials first depends on the peers' ids: each of the two is waited for.
+    for (const one of [agent(1), agent(3)]) {
+      const place = `(${ADDRESS}:${one.ports[1]})`;
+      await warned(agent(2), `${place} refuses this one: removed from the cluster`);
+      await warned(one, ' is refused: removed from the cluster');
+      assert.deepEqual(namesOf((await one.status()).peers), ['peer-1', 'peer-3']);
+      await eventually(`${one.name} to log it`, WAIT_MS, async () => /WARN +refused a peer/.test(await one.log));
+    }
   });
 });
