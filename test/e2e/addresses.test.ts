@@ -55,8 +55,11 @@ describe('machines that move', function () {
     assert.equal(status.code, 0, `${program}: ${status.stderr}`);
     assert.match(status.stdout, new RegExp(now.replaceAll('.', '\\.')));
     for (const at of [1, 2]) {
-      const wide = await cluster.kubectlMust(at, ['get', 'nodes', '-o', 'wide']);
-      assert(wide.includes(` ${now} `) && !wide.includes(` ${old} `), wide);
+      await eventually('the node has its new address', 20_000, async () => {
+        const wide = await cluster.kubectlMust(at, ['get', 'nodes', '-o', 'wide']);
+        assert(wide.includes(` ${now} `) && !wide.includes(` ${old} `), wide);
+        return true;
+      });
       assert.match(await cluster.kubectlMust(at, ['-n', 'moving', 'logs', 'talker']), /here I am/);
       assert.match(await cluster.kubectlMust(at, ['-n', 'moving', 'exec', 'talker', '--', 'echo', 'hello']), /hello/);
     }

@@ -9,6 +9,7 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
 import { kubectlOf } from './harness/kubectl.js';
@@ -101,7 +102,12 @@ describe('kubectl and containers', function () {
     directory = await mkdtemp(join(tmpdir(), 'skein-kubectl-'));
     await must(NEWEST, ['apply', '-f', '-'], MANIFEST);
     await newest('rollout', 'status', 'deploy/web', '--timeout=20s');
-    await newest('wait', 'pod/pair', '--for=condition=Ready', '--timeout=20s');
+    // Ready alone may be said of the first, short run of `again`.
+    await eventually('both containers run, one for the second time', 20_000, async () => {
+      const { status } = await (await cluster.api(2)).get('/api/v1/namespaces/default/pods/pair');
+      const restarts = status.containerStatuses.map(({ ready, restartCount }: Json) => ready && restartCount);
+      return restarts.toSorted().join() === '0,1';
+    });
   });
   after(async () => {
     if (directory) await rm(directory, { recursive: true, force: true });
@@ -235,9 +241,11 @@ describe('kubectl and containers', function () {
     const described = await newest('describe', 'pod', 'pair');
     assert.match(described, /\nEvents:\n {2}Type +Reason +Age +From +Message\n.*\n {2}Normal +Scheduled|\nEvents:\n/);
     assert.match(described, /Last State: +Terminated\n +Reason: +Error\n +Exit Code: +3\n/);
-    const events = await newest('get', 'events', '--field-selector=involvedObject.name=pair');
+    const { value: events } = await eventually('the start is told', 20_000, async () => {
+      const told = await newest('get', 'events', '--field-selector=involvedObject.name=pair');
+      return /Normal +Started +pod\/pair +Started container c\n/.test(told) && told;
+    });
     assert.match(events, /^LAST SEEN +TYPE +REASON +OBJECT +MESSAGE\n/);
-    assert.match(events, /Normal +Started +pod\/pair +Started container c\n/);
     assert.match(
       await newest('events', '--for', 'deployment/web'),
       /Normal +ScalingReplicaSet.* +Deployment\/web +Scaled up replica set web-\w+ from 0 to 1\n/,

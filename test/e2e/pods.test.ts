@@ -99,7 +99,7 @@ describe('pods on a node', function () {
     const { status } = await get('plain');
     const seen = await eventually('the doctor has looked', 30_000, async () => {
       const { code, stdout } = await cluster.kubectl(1, ['logs', 'plain', '-c', 'doctor']);
-      return code === 0 && stdout.trim();
+      return code === 0 && stdout.includes(' inet ') && stdout.trim();
     });
     assert.match(seen.value, new RegExp(`^plain\n.* inet ${status?.podIP}/`));
   });
@@ -228,7 +228,10 @@ describe('pods on a node', function () {
     await agent.stop();
     agent.env['SKEIN_EVICTION_HARD'] = 'memory.available<99.9%';
     await agent.start();
-    await cluster.ready(1);
+    // Not `cluster.ready`, which wants no taint: that of the pressure may come first.
+    const ready = '{.status.conditions[?(@.type=="Ready")].status}';
+    const readiness = () => must('get', 'node', 'h1', '-o', `jsonpath=${ready}`);
+    await eventually('the node is ready', 90_000, async () => (await readiness()) === 'True');
     assert.deepEqual(await facts(), before);
     const evicted = async () => {
       const { items } = JSON.parse(await must('get', 'pods', '-o', 'json')) as { items: Pod[] };
@@ -240,6 +243,7 @@ describe('pods on a node', function () {
       /Container c was using \d+\w*, request is 0, has larger consumption of memory/,
     );
     const condition = '{.status.conditions[?(@.type=="MemoryPressure")].status}';
-    assert.equal(await must('get', 'node', 'h1', '-o', `jsonpath=${condition}`), 'True');
+    const pressure = () => must('get', 'node', 'h1', '-o', `jsonpath=${condition}`);
+    await eventually('the node says so', 30_000, async () => (await pressure()) === 'True');
   });
 });

@@ -46,6 +46,9 @@ describe('workloads on three hosts', function () {
       await eventually(`the Service answers on h${host}`, 3_000, async () =>
         names.has(await curl(host, `http://${ip}/`)),
       );
+    }
+    // A node port is served by the rules of the host that is asked: all have theirs now.
+    for (const host of HOSTS) {
       for (const other of HOSTS) assert(names.has(await curl(host, `http://${cluster.lab.address(other)}:30080/`)));
       const lookup = await cluster.lab.exec(host, [
         'busybox',
@@ -213,11 +216,15 @@ describe('workloads on three hosts', function () {
       });
       assert.match(await curl(host, url), /^web-/, 'without a name another Ingress has it');
     }
-    const { status } = await (await cluster.api(3)).get('/apis/networking.k8s.io/v1/namespaces/default/ingresses/web');
-    assert.deepEqual(
-      status.loadBalancer.ingress,
-      HOSTS.map((host) => ({ ip: cluster.lab.address(host) })),
-    );
+    const api = await cluster.api(3);
+    await eventually('the nodes are its addresses', 15_000, async () => {
+      const { status } = await api.get('/apis/networking.k8s.io/v1/namespaces/default/ingresses/web');
+      assert.deepEqual(
+        status.loadBalancer.ingress,
+        HOSTS.map((host) => ({ ip: cluster.lab.address(host) })),
+      );
+      return true;
+    });
   });
 
   it('gives a load balancer the addresses of the nodes, and one of its own where there is a pool', async () => {
@@ -229,7 +236,11 @@ describe('workloads on three hosts', function () {
     };
     await expose('shared', 8000);
     await eventually('the nodes are its addresses', 5_000, async () => (await ingress('shared'))?.length === 3);
-    for (const host of HOSTS) assert.match(await curl(1, `http://${cluster.lab.address(host)}:8000/`), /^web-/);
+    // The rules follow the status.
+    for (const host of HOSTS) {
+      const url = `http://${cluster.lab.address(host)}:8000/`;
+      await eventually(`it answers at h${host}`, 10_000, async () => (await curl(1, url)).startsWith('web-'));
+    }
 
     const free = cluster.lab.address(1).replace(/\d+$/, '200');
     const pools = ['create', 'configmap', 'skein-address-pools', '-n', 'kube-system', `--from-literal=default=${free}`];

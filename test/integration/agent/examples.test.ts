@@ -77,12 +77,15 @@ describe('an agent', function () {
     });
     const greeter = await get('pod', 'greeter');
     assert.ok(greeter.status.conditions.some(({ type, status }: Json) => type === 'Ready' && status === 'True'));
-    const web = await get('deployment', 'web');
-    assert.deepEqual([web.status.replicas, web.status.updatedReplicas], [3, 3]);
+    await eventually('the Deployment counts its pods', PATIENCE_MS, async () => {
+      const { status } = await get('deployment', 'web');
+      return status.replicas === 3 && status.updatedReplicas === 3;
+    });
     for (const service of ['web', 'web-pods']) {
-      const slices = await get('endpointslices', '-l', `kubernetes.io/service-name=${service}`);
-      const endpoints = slices.items.flatMap((slice: Json) => slice.endpoints ?? []);
-      assert.equal(endpoints.length, 3, service);
+      await eventually(`${service} has three endpoints`, PATIENCE_MS, async () => {
+        const slices = await get('endpointslices', '-l', `kubernetes.io/service-name=${service}`);
+        return slices.items.flatMap((slice: Json) => slice.endpoints ?? []).length === 3;
+      });
     }
     const service = await get('service', 'web');
     assert.equal(service.spec.ports[0].nodePort, 30_080);

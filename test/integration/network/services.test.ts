@@ -190,6 +190,22 @@ for (const mode of ['direct', 'vxlan'] as const) {
       assert(systemClock.monotonicMs() - flushed < 20_000);
     });
 
+    it('connects pods by `ip` where the relay cannot run', async () => {
+      // In the place of the node's own: two must not give out the addresses of one network.
+      await networks[0]?.stop();
+      const openNetlink = () => Promise.reject(new Error('the data directory is mounted noexec'));
+      const network = new NodeNetwork(
+        { ...deps, command: lab.commandOf(1), nodes, openNetlink },
+        { nodeName: 'n1', mode, stateDir: `${lab.directory}/n1` },
+      );
+      networks[0] = network;
+      await network.start();
+      await until('ready', () => network.ready);
+      const made = await lab.pod();
+      const [ip = ''] = await network.attach('sandbox-late', made.pid);
+      assert.equal(await fetchText(made, `http://${pod(2).ip}:8080/`), `pod2 ${ip}`);
+    });
+
     it('is stable: planning again changes nothing, and a restart keeps addresses', async () => {
       const again = new NodeNetwork(
         { ...deps, command: lab.commandOf(1), nodes },

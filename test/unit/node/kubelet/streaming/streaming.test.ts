@@ -39,10 +39,13 @@ const echo: RemoteRun = async ({ stdin, onStdout, onStderr }) => {
 describe('streaming', () => {
   let server: Server;
   let url: string;
+  /** The server does not count them among its connections any more. */
+  const upgrades: Duplex[] = [];
 
   beforeEach(async () => {
     server = createServer();
     server.on('upgrade', (incoming, socket, head) => {
+      upgrades.push(socket);
       if (incoming.url === '/exec') serveRemoteCommand(incoming, socket, head, OPTIONS, echo, systemClock);
       else {
         servePortForward(incoming, socket, head, (port) => {
@@ -57,6 +60,7 @@ describe('streaming', () => {
   });
 
   afterEach(() => {
+    for (const socket of upgrades.splice(0)) socket.destroy();
     server.closeAllConnections();
     server.close();
   });
