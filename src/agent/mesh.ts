@@ -1,10 +1,7 @@
 /** This peer's place in the mesh: transport, membership, and the exchange of addresses. */
-import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorText, type Logger } from '../base/log.js';
 import type { Service } from '../base/lifecycle.js';
 import type { PodAnswers } from '../control/controllers/index.js';
-import type { AddressBook, AddressBookEntry } from '../p2p/libp2p/admission.js';
 import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 import { Libp2pTransport } from '../p2p/libp2p/transport.js';
 import type { Knock } from '../p2p/machine-watch.js';
@@ -14,6 +11,7 @@ import type { PeerId, Transport } from '../p2p/transport.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
 import { judgeHello, membershipHello } from '../security/ca/hello.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
+import { fileAddressBook } from './address-book.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import type { Gate } from './gate.js';
@@ -115,25 +113,5 @@ export function createMesh(
     announce,
     describe,
     isolate,
-  };
-}
-
-/** Known peers in a file, so that a machine that boots finds the others. */
-function fileAddressBook(path: string, log: Logger): AddressBook {
-  return {
-    async load() {
-      try {
-        return JSON.parse(await readFile(path, 'utf8')) as AddressBookEntry[];
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
-          log.warn('the address book cannot be read; peers will be learnt anew', { error: errorText(error) });
-        }
-        return [];
-      }
-    },
-    async save(entries) {
-      await writeFile(`${path}.new`, JSON.stringify(entries), { mode: 0o600 });
-      await rename(`${path}.new`, path);
-    },
   };
 }

@@ -24,7 +24,7 @@ export interface Admission {
 /** Where known peers are kept between runs. */
 export interface AddressBook {
   load(): Promise<readonly AddressBookEntry[]>;
-  /** Replaces everything. Called at most once a second. */
+  /** Replaces everything. Called once at a time: at the start, at the stop, and at most once a second between them. */
   save(entries: readonly AddressBookEntry[]): Promise<void>;
 }
 

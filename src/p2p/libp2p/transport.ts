@@ -14,6 +14,7 @@ import type { Random } from '../../base/random.js';
 import type { PeerId, PeerInfo, Transport, TransportEvents } from '../transport.js';
 import { formatHostPort, hostPortOf, tcpMultiaddr, parseHostPort, type HostPort } from './address.js';
 import { noAddressBook, type AddressBook, type Admission } from './admission.js';
+import { BookKeeper } from './book-keeper.js';
 import { Dialer } from './dialer.js';
 import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
 import { peerIdOf, type MeshSecret } from './identity.js';
@@ -26,7 +27,6 @@ import { probeTcp } from './tcp-probe.js';
 
 /** Two connections made within this time are one pair of simultaneous dials; later ones replace a dead one. */
 const SIMULTANEOUS_MS = 2000;
-const BOOK_DELAY_MS = 1000;
 const PROBE_LOOKS = 6;
 const PROBE_PAUSE_MS = 15;
 
@@ -81,8 +81,7 @@ export class Libp2pTransport implements Transport {
   private readonly reception: Reception;
   private readonly linkSearch: LinkSearch;
   private readonly peersGauge;
-  private bookDirty = false;
-  private cancelBook: () => void = () => undefined;
+  private readonly book: BookKeeper;
 
   constructor(
     private readonly deps: Libp2pTransportDeps,
@@ -109,8 +108,9 @@ export class Libp2pTransport implements Transport {
       deps,
       { baseMs: redial.base, maxMs: redial.max, politenessMs: 750, maxTargets: 1024 },
       (id, addresses) => this.dial(id, addresses),
-      () => this.saveBookSoon(),
+      () => this.book.changed(),
     );
+    this.book = new BookKeeper(deps, options.book ?? noAddressBook, () => this.dialer.entries());
     this.gossip = new Gossip(
       this.id,
       deps.random,
@@ -159,8 +159,7 @@ export class Libp2pTransport implements Transport {
       this.addresses = [...new Set(listening.filter((address) => address !== undefined))];
     }
     this.gossip.attach(node.services.pubsub);
-    for (const entry of await (options.book ?? noAddressBook).load())
-      this.dialer.add(entry.id, entry.addresses, this.addresses);
+    await this.book.open(({ id, addresses }) => this.dialer.add(id, addresses, this.addresses));
     this.dialer.start();
     this.searchLink(false);
     this.deps.log.info('listening for peers', { peer: this.id, addresses: this.addresses });
@@ -173,8 +172,7 @@ export class Libp2pTransport implements Transport {
     await this.linkSearch.set(false);
     this.dialer.stop();
     this.gossip.detach();
-    this.cancelBook();
-    if (this.bookDirty) await this.saveBook();
+    await this.book.close();
     this.reception.stop();
     await node.stop();
     for (const link of this.links.values()) this.drop(link);
@@ -368,21 +366,6 @@ export class Libp2pTransport implements Transport {
         return;
       }
       await clock.sleep(PROBE_PAUSE_MS);
-    }
-  }
-
-  private saveBookSoon(): void {
-    if (this.bookDirty || !this.node) return;
-    this.bookDirty = true;
-    this.cancelBook = this.deps.clock.timer(BOOK_DELAY_MS, () => void this.saveBook());
-  }
-
-  private async saveBook(): Promise<void> {
-    this.bookDirty = false;
-    try {
-      await (this.options.book ?? noAddressBook).save(this.dialer.entries());
-    } catch (error) {
-      this.deps.log.warn('the addresses of peers could not be saved', { error: errorText(error) });
     }
   }
 }

@@ -124,6 +124,17 @@ describe('Libp2pTransport', () => {
     await until(() => again.peers().length === 1, 'to connect from memory');
   });
 
+  it('remembers a peer that it was told of before its start, as by a join', async () => {
+    const saves: (readonly AddressBookEntry[])[] = [];
+    const save = async (entries: readonly AddressBookEntry[]) => void saves.push(entries);
+    const { id, addresses } = (await peer('b')).self;
+    const one = await libp2pPeer('a', { book: { load: () => Promise.resolve([]), save } });
+    made.push(one);
+    one.addAddresses({ id, addresses });
+    await one.start();
+    assert.deepEqual(saves, [[{ id, addresses }]]);
+  });
+
   it('finds a peer at any of many old addresses, though nobody answers at most of them', async () => {
     const [one, two] = [await peer('a'), await peer('b')];
     const silent = Array.from({ length: 9 }, (_, i) => `192.0.2.${i + 1}:7443`);
