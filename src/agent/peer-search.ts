@@ -36,7 +36,6 @@ export class PeerSearch implements Service {
   private readonly awaySinceMs = new Map<string, number>();
   private readonly namedMs = new Map<string, number>();
   private askedMs = -Infinity;
-  private asking: Promise<void> = Promise.resolve();
   private naming: Promise<void> = Promise.resolve();
   private cancel: Cancel = () => undefined;
   private stopped = false;
@@ -52,10 +51,11 @@ export class PeerSearch implements Service {
     return Promise.resolve();
   }
 
-  async stop(): Promise<void> {
+  /** Does not wait for answers, which take many seconds where nobody gives them: they are dropped. */
+  stop(): Promise<void> {
     this.stopped = true;
     this.cancel();
-    await Promise.all([this.asking, this.naming]);
+    return Promise.resolve();
   }
 
   private look(): void {
@@ -78,7 +78,7 @@ export class PeerSearch implements Service {
     const alone = connected.length === 0 && (missed.length > 0 || away.length === 0);
     if (askToken && alone && nowMs - this.askedMs >= AGAIN_MS) {
       this.askedMs = nowMs;
-      this.asking = this.ask(askToken);
+      void this.ask(askToken);
     }
   }
 
@@ -86,16 +86,19 @@ export class PeerSearch implements Service {
     if (this.stopped) return;
     const found = await this.deps.resolve(name).catch(() => []);
     const addresses = found.filter((ip) => !ip.startsWith('127.')).map((ip) => `${ip}:${this.port}`);
-    if (addresses.length > 0) this.deps.transport.addAddresses({ id, addresses });
+    if (addresses.length > 0 && !this.stopped) this.deps.transport.addAddresses({ id, addresses });
   }
 
   private async ask(askToken: NonNullable<PeerSearchDeps['askToken']>): Promise<void> {
     const { transport, log } = this.deps;
     try {
-      for (const { id, addresses } of await askToken()) {
+      const peers = await askToken();
+      if (this.stopped) return;
+      for (const { id, addresses } of peers) {
         transport.addAddresses({ ...(id === undefined ? {} : { id: id as PeerId }), addresses });
       }
     } catch (error) {
+      if (this.stopped) return;
       log.warn('the join token does not lead to the other peers', { error: errorText(error) });
     }
   }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { PeerSearch, type PeerSearchDeps } from '../../../src/agent/peer-search.js';
+import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import type { PeerId, PeerInfo } from '../../../src/p2p/transport.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
@@ -47,6 +48,22 @@ describe('the search for peers', () => {
     connected = ['b', 'c'];
     await clock.advance(1_000);
     assert.deepEqual(searching, [false, true, false]);
+  });
+
+  it('stops without waiting for a resolver or a token, and drops what they answer then', async () => {
+    const [names, peers] = [deferred<string[]>(), deferred<{ addresses: string[] }[]>()];
+    const asked: string[] = [];
+    const resolve = () => (asked.push('name'), names.promise);
+    const askToken = () => (asked.push('token'), peers.promise);
+    connected = [];
+    await begin({ resolve, askToken });
+    await clock.advance(6_000);
+    assert.deepEqual(asked.toSorted(), ['name', 'token']);
+    await search.stop();
+    names.resolve(['10.0.0.2']);
+    peers.resolve([{ addresses: ['10.9.0.2:7443'] }]);
+    await clock.advance(1_000);
+    assert.deepEqual(told, []);
   });
 
   it('asks the peers of a token only when nobody else is in reach, and again when that failed', async () => {
