@@ -211,6 +211,7 @@ async function assemble(
     replica,
     search,
     gatekeeper,
+    unlessRemoved(() => gate.isRevoked(peerId), config.dataDir),
     certificates,
     move,
     api.followers,
@@ -221,6 +222,15 @@ async function assemble(
     node,
   ];
   return { agent: new ServiceGroup('agent', services, base.log), replica };
+}
+
+/** A machine that knows of its removal from an earlier run starts nothing more: its pods run elsewhere by now. */
+function unlessRemoved(isRemoved: () => boolean, dataDir: string): Service {
+  return {
+    name: 'not-removed',
+    start: () => (isRemoved() ? Promise.reject(new Error(removedText(dataDir))) : Promise.resolve()),
+    stop: () => Promise.resolve(),
+  };
 }
 
 /** What a new address of this machine leads to; its Node object follows by itself. */

@@ -92,7 +92,7 @@ describe('a removed peer', function () {
     const { code, stderr } = await agent(3).runToEnd(MAIN);
     assert.equal(code, 1, stderr);
     assert.match(stderr, /this machine was removed from the cluster/);
-    assert.doesNotMatch(stderr, /no sequencer answered in time/, 'it waited for what cannot come');
+    assert.doesNotMatch(stderr, /INFO +ready|no sequencer/, 'it started its API, roles or pods');
   });
 
   it('comes back with an empty data directory and a new token, under its old name', async () => {
