@@ -1,4 +1,4 @@
-/** Keeps the address book in step with whom the dialer knows. A machine that nobody can dial finds its cluster again by nothing else. */
+/** Keeps the address book in step with whom the dialer knows. A machine that nobody can dial depends on it after a restart. */
 import type { Cancel, Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { AddressBook, AddressBookEntry } from './admission.js';
