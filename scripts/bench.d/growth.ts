@@ -1,5 +1,5 @@
 /** What one object costs after ever more writes: size of its record, time of a write, memory. All must stay as they are. */
-import { createKindPolicies } from '../../src/agent/kind-policies.js';
+import { createKindPolicies } from '../../src/cluster/kind-policies.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { KindRegistry } from '../../src/api/schema/registry.js';
 import { freezeObject } from '../../src/store/frozen-object.js';

@@ -1,6 +1,6 @@
 /** From the write of one change to the packet filter that holds it, with 1,000 NetworkPolicies on the pods of one node. */
 import { systemClock } from '../../src/base/clock.js';
-import { systemCommand, type Command } from '../../src/base/command.js';
+import { systemCommand, type Command } from '../../src/host/command.js';
 import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';

@@ -1,6 +1,6 @@
 /** How long the proxy takes to write its rules: a full sync, then one changed endpoint, in a network namespace of its own. */
 import { systemClock } from '../../src/base/clock.js';
-import { systemCommand, type Command } from '../../src/base/command.js';
+import { systemCommand, type Command } from '../../src/host/command.js';
 import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { IptablesProxier } from '../../src/node/proxy/iptables-proxier.js';

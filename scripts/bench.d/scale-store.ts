@@ -2,7 +2,7 @@
  * Replicas of a large state for the benchmark `scale`: real replicas and LevelDB in one process, whose encoded messages are handed
  * over in memory; so what is measured is the store, not the transport.
  */
-import { createKindPolicies } from '../../src/agent/kind-policies.js';
+import { createKindPolicies } from '../../src/cluster/kind-policies.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { KindRegistry } from '../../src/api/schema/registry.js';
 import { systemClock } from '../../src/base/clock.js';

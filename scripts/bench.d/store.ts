@@ -3,7 +3,7 @@
  * disk in memory, and one list of 10,000 pods over plain HTTP.
  */
 import { get } from 'node:http';
-import { createKindPolicies } from '../../src/agent/kind-policies.js';
+import { createKindPolicies } from '../../src/cluster/kind-policies.js';
 import { NAMESPACES } from '../../src/api/resource.js';
 import { KindRegistry } from '../../src/api/schema/registry.js';
 import { systemClock } from '../../src/base/clock.js';

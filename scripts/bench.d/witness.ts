@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { chmod, mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ALLOCATOR } from '../../src/base/frugal-memory.js';
+import { ALLOCATOR } from '../../src/host/frugal-memory.js';
 import { MAIN } from '../../test/e2e/harness/agent.js';
 import { Cluster } from '../../test/e2e/harness/cluster.js';
 import { must } from '../../test/e2e/harness/command.js';

@@ -26,24 +26,24 @@ import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
 import { createApi } from './api.js';
 import type { AgentBase } from './base.js';
-import type { AgentConfig } from './config.js';
+import { runsPods, type AgentConfig } from './config.js';
 import { createControlPlane } from './control-plane.js';
-import { Gate, Gatekeeper } from './gate.js';
-import { Certificates } from './certificates.js';
-import { ClusterIpv6Setting } from './cluster-ipv6.js';
+import { Gate, Gatekeeper } from '../cluster/peer-allowlist.js';
+import { Certificates } from '../security/identity/certificates.js';
+import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, kubernetesIp, type Enrolment, type MachineNames } from './identity.js';
-import { MachineAddress } from './machine-address.js';
+import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
 import { createMesh, type Mesh } from './mesh.js';
 import { createNode, vacateNode, type NodeSettings } from './node.js';
-import { NodeSeat } from './node-seat.js';
-import { PeerSearch } from './peer-search.js';
-import { raisePriority } from './priority.js';
+import { NodeSeat } from '../cluster/node-name-claim.js';
+import { PeerSearch } from '../cluster/peer-search.js';
+import { raisePriority } from '../host/priority.js';
 import { preflight } from './preflight.js';
 import { createStore } from './store.js';
-import { StoreConditions } from './store-damage.js';
-import { storeKeyFor } from './store-key.js';
-import { WitnessSeal } from './witness/witness-seal.js';
+import { StoreConditions } from '../cluster/store-damage.js';
+import { storeKeyFor } from '../security/identity/store-key.js';
+import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
@@ -59,7 +59,7 @@ export async function runAgent(
   const tools = { clock: systemClock, random: systemRandom, log, metrics };
   const tracing = createTracing(tools, config);
   const base: AgentBase = { ...tools, ...(tracing ? { tracer: tracing } : {}) };
-  const unraised = raisePriority(config);
+  const unraised = runsPods(config) ? raisePriority(config.niceness) : undefined;
   if (unraised !== undefined) log.debug('runs at ordinary priority', { error: errorText(unraised) });
   const kernelEvents = new KernelEvents(base, ADDRESSES_AND_ROUTES);
   const address = await MachineAddress.find({ ...base, events: kernelEvents }, config);

@@ -21,14 +21,14 @@ import type { MachineWatch } from '../p2p/machine-watch.js';
 import type { Api } from './api.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
-import { createMergeReporter } from './honesty.js';
+import { createMergeReporter } from '../cluster/partition-warnings.js';
 import { dnsIp, kubernetesIp } from './identity.js';
-import { createApiEndpoints, createMachineWatch, createNodeLiveness, deadNodes } from './liveness.js';
+import { createApiEndpoints, createMachineWatch, createNodeLiveness, deadNodes } from '../cluster/liveness.js';
 import { machinePorts, type MachinePorts } from './machine-ports.js';
 import type { Meeting } from './mesh.js';
-import { MajorityConditions } from './majority-conditions.js';
-import { RoleLeases } from './role-leases.js';
-import { RoleRunner, type RoleFactory } from './roles.js';
+import { MajorityConditions } from '../cluster/majority-conditions.js';
+import { RoleLeases } from '../cluster/role-leases.js';
+import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
 import type { Store } from './store.js';
 
 /** After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in milliseconds. */

@@ -1,6 +1,6 @@
 /** What keeps this machine from running full: node-pressure eviction and the removal of unused images, put together. */
 import { readFile, statfs } from 'node:fs/promises';
-import type { Command } from '../base/command.js';
+import type { Command } from '../host/command.js';
 import { NODES } from '../api/resource.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import { BroughtImages } from '../node/images/brought-images.js';

@@ -8,7 +8,7 @@ import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
-import { endPods } from './leftover-pods.js';
+import { endPods } from '../node/runtime/leftover-pods.js';
 
 type Name = AgentConfig['runtime'];
 

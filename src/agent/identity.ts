@@ -15,8 +15,8 @@ import { issueMembership } from '../security/ca/join-server.js';
 import { parseToken } from '../security/ca/token.js';
 import { FORMATS } from '../store/formats.js';
 import type { AgentConfig } from './config.js';
-import { NAME_TAKEN_FILE } from './node-seat.js';
-import { readFoundingFacts, removeFoundingFacts } from './offline/founding-file.js';
+import { NAME_TAKEN_FILE } from '../cluster/node-name-claim.js';
+import { readFoundingFacts, removeFoundingFacts } from '../admin/offline/founding-file.js';
 
 export interface Enrolment {
   readonly identity: NodeIdentity;

@@ -4,7 +4,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { webcrypto } from 'node:crypto';
 import { PemConverter, X509CertificateGenerator } from '@peculiar/x509';
-import type { Command } from '../base/command.js';
+import type { Command } from '../host/command.js';
 import type { Lister } from '../client/informer.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Node } from '../api/types/core-v1.js';

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
 import { metricText } from '../node/kubelet/server/prometheus-text.js';
-import type { Certificates } from './certificates.js';
+import type { Certificates } from '../security/identity/certificates.js';
 import type { AgentConfig } from './config.js';
 import { logDirectoryOf } from './pod-logs.js';
 

@@ -14,9 +14,10 @@ import { ImageManager } from '../node/images/image-manager.js';
 import type { PeerImages } from '../node/images/peer-images.js';
 import { Kubelet, type KubeletDeps } from '../node/kubelet/kubelet.js';
 import type { NodeSecurity } from '../node/kubelet/node-security.js';
-import { NodeRegistration, type MachineFacts } from '../node/kubelet/node-registration.js';
+import { NodeRegistration } from '../node/kubelet/node-registration.js';
 import type { ClusterDns, DnsSettings } from '../node/kubelet/pod-network-files.js';
 import type { Runtime } from '../node/runtime/runtime.js';
+import type { MachineFacts } from '../host/machine-facts.js';
 
 export interface NodeDeps {
   readonly client: Client;

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import type { AgentConfig } from './config.js';
 import type { MachineNames } from './identity.js';
-import type { MachineAddress } from './machine-address.js';
+import type { MachineAddress } from '../host/machine-address.js';
 
 /** What a certificate can hold; host names may be anything. */
 const isDnsName = (name: string) => /^[a-z0-9_]([-a-z0-9_.]*[a-z0-9])?$/i.test(name) && name.length <= 253;

@@ -11,15 +11,15 @@ import type { PeerId, Transport } from '../p2p/transport.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
 import { judgeHello, membershipHello } from '../security/ca/hello.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
-import { fileAddressBook } from './address-book.js';
+import { fileAddressBook } from '../p2p/address-book.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
-import type { Gate } from './gate.js';
-import { Isolation } from './isolation.js';
+import type { Gate } from '../cluster/peer-allowlist.js';
+import { Isolation } from '../cluster/isolation.js';
 import type { Enrolment } from './identity.js';
-import type { PeerAttributes } from './liveness.js';
-import type { MachineAddress } from './machine-address.js';
-import { createPodAnswers } from './pod-answers.js';
+import type { PeerAttributes } from '../cluster/liveness.js';
+import type { MachineAddress } from '../host/machine-address.js';
+import { createPodAnswers } from '../cluster/remote-readiness.js';
 
 /** How this peer meets the others. */
 export interface Meeting {

@@ -3,9 +3,8 @@ import { request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Readable } from 'node:stream';
 import type { Clock } from '../base/clock.js';
-import { launchedCommand } from '../base/launcher.js';
+import { launchedCommand } from '../host/launcher.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
@@ -16,7 +15,7 @@ import { AddressHolder } from '../node/addresses/address-holder.js';
 import { ImageServer } from '../node/images/image-server.js';
 import { HttpPeerImages, STATUS_PATH } from '../node/images/peer-images.js';
 import { Farewell } from '../node/kubelet/farewell.js';
-import type { MachineFacts } from '../node/kubelet/node-registration.js';
+import type { MachineFacts } from '../host/machine-facts.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
 import { KernelEvents, RULES } from '../node/network/kernel-events.js';
@@ -30,25 +29,26 @@ import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';
 import { shellProgram } from '../node/runtime/fake/shell-program.js';
 import { ProcessRuntime } from '../node/runtime/process/process-runtime.js';
 import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
-import type { Certificates } from './certificates.js';
-import type { ClusterIpv6Setting } from './cluster-ipv6.js';
+import type { Certificates } from '../security/identity/certificates.js';
+import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { runsPods, type AgentConfig } from './config.js';
-import { buildInfo } from './cluster-figures.js';
+import { buildInfo } from '../admin/cluster-metrics.js';
 import { createEviction, nodeReference } from './eviction.js';
 import { dnsIp } from './identity.js';
 import { createIngress } from './ingress.js';
 import { createKubelet, type NodeDeps } from './kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
-import { kubeletAuthorization, type KubeletAccess } from './kubelet-access.js';
-import { serveArchive } from './upgrades.js';
-import { readMachineFacts } from './machine.js';
+import { kubeletAuthorization, type KubeletAccess } from '../security/authz/kubelet-access.js';
+import { serveArchive } from '../admin/upgrades.js';
+import { readMachineFacts } from '../host/machine-facts.js';
 import { leaveFormerRuntime } from './former-runtime.js';
-import { endPods } from './leftover-pods.js';
-import type { MachineAddress } from './machine-address.js';
-import { NodeDns } from './node-dns.js';
+import { endPods } from '../node/runtime/leftover-pods.js';
+import type { MachineAddress } from '../host/machine-address.js';
+import type { LocalNode } from '../cluster/node-name-claim.js';
+import { NodeDns } from '../node/dns/node-dns.js';
 import { createPolicies, guarded, removePolicies } from './policy.js';
 import { createPodLogs } from './pod-logs.js';
-import { measuredRuntime } from './measured-runtime.js';
+import { measuredRuntime } from '../node/runtime/measured-runtime.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
 import { createNodeVolumes } from './volumes.js';
@@ -70,10 +70,6 @@ export interface NodeSettings {
   readonly isCurrent: () => boolean;
   /** Who a caller of the kubelet is, and what it may. */
   readonly access: KubeletAccess;
-}
-
-export interface LocalNode extends Service {
-  importImage(archive: Readable): Promise<readonly string[]>;
 }
 
 const IMAGE_REQUEST_TIMEOUT_MS = 10_000;

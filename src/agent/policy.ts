@@ -1,6 +1,6 @@
 /** NetworkPolicies on this machine: the enforcer put together, and the runtime that lets no container start ahead of its pod's policies. */
 import { request as httpsRequest } from 'node:https';
-import { launchedCommand } from '../base/launcher.js';
+import { launchedCommand } from '../host/launcher.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
@@ -12,7 +12,7 @@ import { PolicyEnforcer, type PodName, type PolicyEnforcerDeps } from '../node/p
 import { TABLE_EVENTS } from '../node/policy/nftables.js';
 import { PacketFilter, PacketFilterUnusableError } from '../node/policy/packet-filter.js';
 import type { PodIdentity, Runtime, Sandbox } from '../node/runtime/runtime.js';
-import type { Certificates } from './certificates.js';
+import type { Certificates } from '../security/identity/certificates.js';
 import { nodeReference } from './eviction.js';
 import type { NodeDeps } from './kubelet.js';
 

@@ -8,15 +8,15 @@ import { FORMATS } from '../store/formats.js';
 import { Replica } from '../store/replication/replica.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
-import { fencedExecutor } from './fencing.js';
-import { tracedExecutor } from './write-tracing.js';
-import { warningExecutor } from './honesty.js';
-import { createKindPolicies } from './kind-policies.js';
-import { majorityExecutor } from './majority.js';
-import { majorityState, withoutMajority } from './majority-state.js';
-import { deadNodes } from './liveness.js';
+import { fencedExecutor } from '../cluster/fencing.js';
+import { tracedExecutor } from '../cluster/write-tracing.js';
+import { warningExecutor } from '../cluster/partition-warnings.js';
+import { createKindPolicies } from '../cluster/kind-policies.js';
+import { majorityExecutor } from '../cluster/majority.js';
+import { majorityState, withoutMajority } from '../cluster/majority-state.js';
+import { deadNodes } from '../cluster/liveness.js';
 import type { Meeting } from './mesh.js';
-import { createPeerNetwork, type MessageSeal } from './peer-network.js';
+import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';
 import { replicaSettings, type ReplicaConfig } from './replica-settings.js';
 
 export interface Store {

@@ -1,6 +1,6 @@
 /** The volumes of this machine put together: where their data is, what makes them, and how the kubelet gets them. */
 import { request as httpsRequest } from 'node:https';
-import { launchedCommand } from '../base/launcher.js';
+import { launchedCommand } from '../host/launcher.js';
 import type { Service } from '../base/lifecycle.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../api/storage/snapshots.js';
@@ -26,7 +26,7 @@ import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js'
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
 import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
-import type { Certificates } from './certificates.js';
+import type { Certificates } from '../security/identity/certificates.js';
 import type { NodeDeps } from './kubelet.js';
 
 export interface NodeVolumes {

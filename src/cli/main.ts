@@ -7,7 +7,7 @@ if (major < 20 || (major === 20 && minor < 19)) {
 }
 // Before anything else takes memory; the agent does it too when its file says what it is.
 if (process.argv.includes('--witness')) {
-  const { restartFrugal, saveMemory } = await import('../base/frugal-memory.js');
+  const { restartFrugal, saveMemory } = await import('../host/frugal-memory.js');
   restartFrugal();
   saveMemory();
 }

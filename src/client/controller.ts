@@ -9,7 +9,7 @@ import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
-import { WorkQueue } from '../base/work-queue.js';
+import { WorkQueue } from './work-queue.js';
 import { isConflict, isNamespaceTerminating } from '../api/errors.js';
 import { queueMetrics, type QueueMetrics } from './queue-metrics.js';
 

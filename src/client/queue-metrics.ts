@@ -1,6 +1,6 @@
 /** What work queues tell, by the names of client-go's. */
 import type { Metrics } from '../base/metrics.js';
-import type { QueueObserver } from '../base/work-queue.js';
+import type { QueueObserver } from './work-queue.js';
 
 const BUCKETS = [0.0001, 0.001, 0.01, 0.1, 1, 10, 100, 1000];
 

@@ -3,7 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { hostname, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
-import type { Command } from '../base/command.js';
+import type { Command } from '../host/command.js';
 
 export interface EngineFacts {
   /** `Docker Engine` */

@@ -1,7 +1,7 @@
 /** The removal of an agent's data directory. */
 import { lstat, readdir, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../base/command.js';
+import { runOrThrow, type Command } from '../host/command.js';
 import { mountPoints } from '../node/volumes/mounts.js';
 
 /** Where a data directory on btrfs has subvolumes that can only be read, which go by btrfs' own command alone. */

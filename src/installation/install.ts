@@ -3,7 +3,7 @@
  * settings, and one that was broken off is finished by the next.
  */
 import { join } from 'node:path';
-import type { Command } from '../base/command.js';
+import type { Command } from '../host/command.js';
 import { take, type Action } from './actions.js';
 import { BEFORE, BUILDS, COMMAND, CONFIG, CURRENT, JOIN_TOKEN, NETWORKD, START, UNIT, UNIT_NAME } from './layout.js';
 import { placeBuild } from './program.js';

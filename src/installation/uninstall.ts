@@ -5,7 +5,7 @@
 import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
-import type { Command } from '../base/command.js';
+import type { Command } from '../host/command.js';
 import { takeAll } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';

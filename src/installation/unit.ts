@@ -1,5 +1,5 @@
 /** The systemd unit. */
-import { ALLOCATOR } from '../base/frugal-memory.js';
+import { ALLOCATOR } from '../host/frugal-memory.js';
 import { START } from './layout.js';
 
 export const UNIT_TEXT = `[Unit]

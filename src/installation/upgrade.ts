@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Command } from '../base/command.js';
+import type { Command } from '../host/command.js';
 import { take, type Action } from './actions.js';
 import { CONFIG, CURRENT, HOME, START, UNIT_NAME } from './layout.js';
 import { buildOf, currentBuild, NoProgramError, placeBuild, removeOldBuilds, unpack } from './program.js';

@@ -4,7 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
-import { passingRoom } from '../base/passing-room.js';
+import { passingRoom } from '../base/buffer-pool.js';
 import { isWithin, type VersionRange } from '../base/version-range.js';
 import { FIRST_FORMAT, FORMATS } from './formats.js';
 import type { Revision } from './object-store.js';

@@ -6,7 +6,7 @@
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */
 import { lowMark } from '../base/oldest-first.js';
-import type { WorkSlices } from '../base/work-slices.js';
+import type { WorkSlices } from './work-slices.js';
 import type { KubeObject } from '../api/object.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { DiskOperation } from './disk.js';

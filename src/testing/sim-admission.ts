@@ -1,5 +1,5 @@
 /** The admission of a simulated peer, by the gate of the agent. */
-import type { Gate } from '../agent/gate.js';
+import type { Gate } from '../cluster/peer-allowlist.js';
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerInfo } from '../p2p/transport.js';
 import type { Formats } from '../store/formats.js';

@@ -4,11 +4,11 @@
  *
  * Everything runs on one `SimClock` and seeded randomness, so a run depends on nothing but its seed.
  */
-import { Gate, Gatekeeper } from '../agent/gate.js';
-import { createKindPolicies } from '../agent/kind-policies.js';
-import { majorityExecutor } from '../agent/majority.js';
-import { createPeerNetwork } from '../agent/peer-network.js';
-import { WitnessSeal } from '../agent/witness/witness-seal.js';
+import { Gate, Gatekeeper } from '../cluster/peer-allowlist.js';
+import { createKindPolicies } from '../cluster/kind-policies.js';
+import { majorityExecutor } from '../cluster/majority.js';
+import { createPeerNetwork } from '../cluster/peer-network.js';
+import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import { KindRegistry } from '../api/schema/registry.js';
 import type { Cancel } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';

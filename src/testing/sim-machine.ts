@@ -1,12 +1,12 @@
 /** A simulated machine around a simulated peer: its containers, their addresses and files outlive the agent's process. */
 import type { Clock } from '../base/clock.js';
 import { seededRandom, uuid, type Random } from '../base/random.js';
-import type { MachineFacts } from '../node/kubelet/node-registration.js';
 import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';
 import { shellProgram } from '../node/runtime/fake/shell-program.js';
 import type { PodIdentity, PodNetwork } from '../node/runtime/runtime.js';
 import { SimPool } from './sim-pool.js';
 import type { FileTable } from './sim-runtime.js';
+import type { MachineFacts } from '../host/machine-facts.js';
 
 /** Milliseconds that an engine takes, about as Docker does. */
 const LATENCY = {

@@ -2,7 +2,7 @@
 import { signal, type Signal } from '@preact/signals';
 import { createContext } from 'preact';
 import { useContext, useEffect } from 'preact/hooks';
-import { pageClock, type PageClock } from '../base/page-clock.js';
+import { pageClock, type PageClock } from './page-clock.js';
 import type { KubeObject } from '../api/object.js';
 import { pathOf, type KindOf } from './model/kinds.js';
 import { Api } from './net/api.js';

@@ -1,6 +1,6 @@
 /** What the page asks before it does something, and tells after it. */
 import { signal } from '@preact/signals';
-import type { PageClock } from '../base/page-clock.js';
+import type { PageClock } from './page-clock.js';
 
 export interface Question {
   readonly title: string;

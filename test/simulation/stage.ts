@@ -1,6 +1,6 @@
 /** A simulated cluster for one situation after the other, with what a test says and asks of it. */
 import assert from 'node:assert/strict';
-import type { PeerRemoval } from '../../src/agent/peer-removal.js';
+import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
 import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 

@@ -19,13 +19,13 @@ import { keepFewTexts } from '../../store/object-text.js';
 import { Replica } from '../../store/replication/replica.js';
 import type { ComponentBase } from '../base.js';
 import type { AgentConfig } from '../config.js';
-import { Gate, Gatekeeper } from '../gate.js';
-import { createKindPolicies } from '../kind-policies.js';
-import { MachineAddress } from '../machine-address.js';
+import { Gate, Gatekeeper } from '../../cluster/peer-allowlist.js';
+import { createKindPolicies } from '../../cluster/kind-policies.js';
+import { MachineAddress } from '../../host/machine-address.js';
 import { listenHostOf } from '../machine-names.js';
 import { createMesh } from '../mesh.js';
-import { createPeerNetwork } from '../peer-network.js';
-import { PeerSearch } from '../peer-search.js';
+import { createPeerNetwork } from '../../cluster/peer-network.js';
+import { PeerSearch } from '../../cluster/peer-search.js';
 import { replicaSettings } from '../replica-settings.js';
 import { enrolWitness } from './witness-identity.js';
 

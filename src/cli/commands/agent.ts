@@ -2,12 +2,12 @@
 import { spawn } from 'node:child_process';
 import { Option, type Command } from 'commander';
 import { settingGroups } from '../../agent/config-groups.js';
-import { agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
-import { raisePriority } from '../../agent/priority.js';
-import { compileWhatIsBusy } from '../../base/busy-code.js';
+import { runsPods, agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
+import { raisePriority } from '../../host/priority.js';
+import { compileWhatIsBusy } from '../../host/busy-code.js';
 import { systemClock } from '../../base/clock.js';
-import { keepCompiledCode } from '../../base/compiled-code.js';
-import { compileLess, keepAllocatorToItself, restartFrugal, saveMemory } from '../../base/frugal-memory.js';
+import { keepCompiledCode } from '../../host/compiled-code.js';
+import { compileLess, keepAllocatorToItself, restartFrugal, saveMemory } from '../../host/frugal-memory.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 
@@ -103,7 +103,7 @@ async function runUntilStopped(
 ): Promise<void> {
   const config = readConfig(flags, file, context);
   // Before the agent is loaded: that takes longest when the machine is busy.
-  raisePriority(config);
+  if (runsPods(config)) raisePriority(config.niceness);
   hideToken(flags['join']);
   compileLess();
   if (config.witness) {

@@ -51,7 +51,7 @@ async function backup(
   const taken = () => new CliError(`${output} exists already: it is not overwritten`);
   if (existsSync(output)) throw taken();
   const { client } = await connect(flags, context);
-  const { saveBackup } = await import('../../agent/offline/backup-saving.js');
+  const { saveBackup } = await import('../../admin/offline/backup-saving.js');
   const stream = await client.connection.stream({
     method: 'POST',
     path: `/skein/v1/backup${withCa ? '/keys' : ''}`,

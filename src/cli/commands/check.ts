@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import { pingContainerd, pingDocker } from '../../agent/preflight.js';
-import { systemCommand } from '../../base/command.js';
+import { systemCommand } from '../../host/command.js';
 import { judge, readMachine, type EngineFacts, type Finding } from '../../installation/checks.js';
 import { hasNetwork } from '../../installation/observe.js';
 import type { CliContext } from '../context.js';

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { parseDocument } from 'yaml';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import { checkToken } from '../../agent/preflight.js';
-import { systemCommand, runOrThrow } from '../../base/command.js';
+import { systemCommand, runOrThrow } from '../../host/command.js';
 import type { Finding } from '../../installation/checks.js';
 import { listImages, loadImages } from '../../installation/containers.js';
 import { install, startService } from '../../installation/install.js';

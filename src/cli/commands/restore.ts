@@ -30,7 +30,7 @@ export function configure(command: Command, context: CliContext): void {
 async function restoreFile(file: string, flags: Flags, context: CliContext): Promise<void> {
   const dataDir = dataDirOf(flags, context);
   const passphrase = passphraseIn(flags.passphraseFile);
-  const { restore } = await import('../../agent/offline/restore.js');
+  const { restore } = await import('../../admin/offline/restore.js');
   try {
     const { header, records, aside } = await restore(file, dataDir, {
       replace: flags.replace ?? false,

@@ -1,7 +1,7 @@
 /** `skein store verify|dump|encrypt`: the store of a machine whose agent is not running. The first two never write to it. */
 import { Option, type Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
-import type { DumpSelection } from '../../agent/offline/dump.js';
+import type { DumpSelection } from '../../admin/offline/dump.js';
 import { dataDirOf, DEFAULT_DATA_DIR } from '../connection.js';
 import type { CliContext, TextSink } from '../context.js';
 import { CliError, SilentExit, systemText, UsageError } from '../failure.js';
@@ -44,7 +44,7 @@ export function configure(command: Command, context: CliContext): void {
 }
 
 async function encrypt(flags: Flags, context: CliContext): Promise<void> {
-  const { encryptStore } = await import('../../agent/offline/encrypt.js');
+  const { encryptStore } = await import('../../admin/offline/encrypt.js');
   const values = await encryptStore(dataDirOf(flags, context));
   context.stdout.write(
     values === undefined ? 'it is encrypted already\n' : `encrypted; ${values} values were rewritten\n`,
@@ -66,7 +66,7 @@ async function plainly(work: () => Promise<void>): Promise<void> {
 }
 
 async function verify(flags: Flags, context: CliContext): Promise<void> {
-  const { storePathOf, verifyStore } = await import('../../agent/offline/store-files.js');
+  const { storePathOf, verifyStore } = await import('../../admin/offline/store-files.js');
   const path = storePathOf(dataDirOf(flags, context));
   let problems = 0;
   const report = await verifyStore(path, ({ where, problem }) => {
@@ -102,8 +102,8 @@ function selectionOf(type: string | undefined, { namespace, secrets }: DumpFlags
 
 async function dump(type: string | undefined, flags: DumpFlags, context: CliContext): Promise<void> {
   const selection = selectionOf(type, flags);
-  const { storePathOf } = await import('../../agent/offline/store-files.js');
-  const { dumpObjects } = await import('../../agent/offline/dump.js');
+  const { storePathOf } = await import('../../admin/offline/store-files.js');
+  const { dumpObjects } = await import('../../admin/offline/dump.js');
   let hidden = 0;
   let problems = 0;
   const objects = dumpObjects(storePathOf(dataDirOf(flags, context)), selection, {

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { Document } from 'yaml';
 import { loadConfig } from '../../agent/config.js';
 import { logDirectoryOf } from '../../agent/pod-logs.js';
-import { systemCommand } from '../../base/command.js';
+import { systemCommand } from '../../host/command.js';
 import { CONFIG, JOIN_TOKEN } from '../../installation/layout.js';
 import { nodeOf, removeAgent } from '../../installation/uninstall.js';
 import { connect } from '../connection.js';

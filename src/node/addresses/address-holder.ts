@@ -11,7 +11,7 @@
  */
 import { isIP } from 'node:net';
 import type { Cancel, Clock } from '../../base/clock.js';
-import { runOrThrow, type Command, type CommandResult } from '../../base/command.js';
+import { runOrThrow, type Command, type CommandResult } from '../../host/command.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { ADDRESS_HOLDERS, readHolders } from '../../api/address-holders.js';

@@ -2,7 +2,7 @@
  * What a machine says and asks on a link about addresses: by ARP for IPv4 (RFC 5227), by neighbour discovery for IPv6 (RFC 4861).
  * The kernel has no way to do either, so small programs do.
  */
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 
 /** The packages of Debian that have them. */
 export const PROGRAMS: Readonly<Record<string, string>> = {

@@ -9,7 +9,7 @@ import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import type { Configuration } from './configuration.js';
 import { commandsFor } from './runtime.js';
 import { keepSessionPriority } from './session-priority.js';

@@ -7,7 +7,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import type { Service as Running } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';

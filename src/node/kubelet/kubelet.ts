@@ -13,7 +13,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import { noMetrics, type Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import { within, type Tracer } from '../../base/tracing.js';
-import { WorkQueue } from '../../base/work-queue.js';
+import { WorkQueue } from '../../client/work-queue.js';
 import { PODS } from '../../api/resource.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';

@@ -13,22 +13,7 @@ import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/
 import type { Client } from '../../client/client.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { ensureNodeLease } from './node-lease.js';
-
-/** What the kubelet must be told of the machine it is on. */
-export interface MachineFacts {
-  /** `amd64`, `arm64`: Go's names. */
-  readonly architecture: string;
-  readonly bootId: string;
-  readonly machineId: string;
-  readonly systemUuid: string;
-  readonly kernelVersion: string;
-  readonly osImage: string;
-  readonly cpus: number;
-  readonly memoryBytes: number;
-  readonly ephemeralStorageBytes: number;
-  /** Newest readings; a machine under pressure is reported as such. */
-  readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
-}
+import type { MachineFacts } from '../../host/machine-facts.js';
 
 export interface NodeRegistrationOptions {
   readonly nodeName: string;

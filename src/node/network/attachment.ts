@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { CommandError, type Command } from '../../base/command.js';
+import { CommandError, type Command } from '../../host/command.js';
 import { parseIp } from '../../base/ipv4.js';
 import { formatIp6 } from '../../base/ipv6.js';
 import { errorText, type Logger } from '../../base/log.js';

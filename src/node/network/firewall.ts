@@ -3,7 +3,7 @@
  * (firewalld.ts). What other machines and clients ask of this one is for its administrator to open, and so are rules that somebody wrote
  * for nftables (nftables-tables.ts): one line says how.
  */
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import { Firewalld, refusedByFirewalld } from './firewalld.js';
 import { judgingTables, missingRules, type Needs } from './nftables-tables.js';
 

@@ -1,5 +1,5 @@
 /** Reads the kernel's network state and carries a {@link NetworkPlan} out, by means of iproute2 and iptables. */
-import { runOrThrow, type Command } from '../../base/command.js';
+import { runOrThrow, type Command } from '../../host/command.js';
 import { planIptablesRemoval } from './packet-filter.js';
 import { ROUTE_PROTOCOL, type NetworkSettings, type Observed, type ObservedIpv6 } from './model.js';
 import { hasIpv6, ipv6SysctlKeys, type Ipv6Plan } from './plan-ipv6.js';

@@ -8,7 +8,7 @@
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import { formatIp, parseCidr, type Cidr } from '../../base/ipv4.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';

@@ -8,7 +8,7 @@
  * over by the next.
  */
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import { deferred, type Deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';

@@ -1,5 +1,5 @@
 /** The kernel's side of a {@link PolicyTable}: what was written last, and nft(8) to bring it in line. One call at a time. */
-import { CommandError, runOrThrow, type Command } from '../../base/command.js';
+import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import { removeTable, renderDifference, renderTable, TABLE } from './nftables.js';
 import { EMPTY_TABLE, type PolicyTable } from './table.js';
 

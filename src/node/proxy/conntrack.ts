@@ -2,7 +2,7 @@
  * Forgets UDP flows that the kernel would go on sending to endpoints that are gone, or to nowhere: TCP ends by itself,
  * UDP has no end. Needs the `conntrack` program; without it such flows last until they time out, which is logged once.
  */
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { HostPortState, ServicePortState } from './model.js';
 

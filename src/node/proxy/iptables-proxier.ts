@@ -2,7 +2,7 @@
  * Writes the rules of one address family with `iptables-restore` or `ip6tables-restore`, atomically per table. The first sync, and any after a failure, writes everything
  * and deletes chains of earlier runs; later ones only what changed since.
  */
-import { runOrThrow, type Command } from '../../base/command.js';
+import { runOrThrow, type Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';

@@ -3,7 +3,7 @@
  * they must be. Changes are gathered for a short window; everything is written anew on an interval, since other programs
  * change rules too.
  */
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';

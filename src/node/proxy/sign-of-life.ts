@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../base/command.js';
+import type { Command } from '../../host/command.js';
 
 /** Who manages the EndpointSlices of Services that agents answer for. */
 export const SERVED_BY_AGENTS = 'node-dns.skein.dev';

@@ -3,7 +3,7 @@
  * slices, and only while it takes them, so that the streams of other channels get their turn in between.
  */
 import type { Stream } from '@libp2p/interface';
-import { passingRoom } from '../../base/passing-room.js';
+import { passingRoom } from '../../base/buffer-pool.js';
 
 const HEADER_BYTES = 4;
 /** How much is handed to the stream at a time. */

@@ -5,7 +5,7 @@
  * cluster's secret, so any peer can sign for itself, alone and after a restart.
  */
 import type { Clock } from '../../base/clock.js';
-import { derivedPrivateKey } from '../../base/derived-key.js';
+import { derivedPrivateKey } from './derived-key.js';
 import type { Random } from '../../base/random.js';
 import { ClusterCa, type CertificatePem } from './authority.js';
 import { keyMatches, renewalDue, renewalDueMs } from './pem.js';

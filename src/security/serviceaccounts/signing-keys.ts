@@ -8,7 +8,7 @@
  * {@link MAX_KEYS} are accepted at a time.
  */
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
-import { derivedPrivateKey } from '../../base/derived-key.js';
+import { derivedPrivateKey } from '../ca/derived-key.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { ObjectLookups } from './lookups.js';

@@ -7,7 +7,7 @@
  * write at once (`company.ts`). Single-threaded: no method yields in the middle.
  */
 import type { KubeObject } from '../../api/object.js';
-import { Company } from '../../base/company.js';
+import { Company } from '../group-commit-delay.js';
 import { seal, type Entry, type EntryChange, type Epoch, type Frame, type LoggedReply } from '../log-entry.js';
 import type { ObjectKey, Revision } from '../object-store.js';
 import { atRevision, encodeRecord, type ObjectRecord } from '../record.js';

@@ -3,7 +3,7 @@
  * of peers. Entries become visible (table, watches, waiters) when they are committed, in order.
  */
 import type { Clock } from '../../base/clock.js';
-import { WorkSlices } from '../../base/work-slices.js';
+import { WorkSlices } from '../work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { formatOf, type Entry, type Frame, type Position } from '../log-entry.js';
 import type { DigestTree } from '../digest-tree.js';

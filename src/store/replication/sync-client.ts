@@ -1,5 +1,5 @@
 /** The peer's side of a synchronisation; see `sync-server.ts` for the conversation. */
-import { WorkSlices } from '../../base/work-slices.js';
+import { WorkSlices } from '../work-slices.js';
 import { differingLeaves, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import { parseKey } from '../object-store.js';

@@ -3,7 +3,7 @@
  * when they go out. Records are immutable, so holding on to those of a position costs nothing but what changes meanwhile.
  */
 import type { Clock } from '../../base/clock.js';
-import { WorkSlices } from '../../base/work-slices.js';
+import { WorkSlices } from '../work-slices.js';
 import type { Position } from '../log-entry.js';
 import { encodeChanges } from '../object-history.js';
 import { encodeHeld, RestingRecord, type HeldRecord, type PackedRecords } from '../resting-record.js';

@@ -1,6 +1,6 @@
 /** Peers, roles and splits as they happen: what every peer that this browser reaches says of the cluster. */
 import { signal } from '@preact/signals';
-import type { PageClock } from '../../base/page-clock.js';
+import type { PageClock } from '../page-clock.js';
 import { changesBetween } from '../model/cluster-changes.js';
 import { clusterState, type ClusterState, type Status } from '../model/cluster-state.js';
 import { ApiFailure, type Api } from './api.js';

@@ -1,6 +1,6 @@
 /** The objects of one kind as they are now: listed page by page, then followed by a watch, at whichever peer answers. */
 import { signal } from '@preact/signals';
-import type { PageClock } from '../../base/page-clock.js';
+import type { PageClock } from '../page-clock.js';
 import type { KubeObject } from '../../api/object.js';
 import { ApiFailure, type Api } from './api.js';
 import { eachLine } from './json-lines.js';

@@ -1,6 +1,6 @@
 /** The logs of several containers as one, by the time of each line. */
 import { signal } from '@preact/signals';
-import type { PageClock } from '../../base/page-clock.js';
+import type { PageClock } from '../page-clock.js';
 import { pathOf } from '../model/kinds.js';
 import { PODS } from '../kinds.js';
 import { ApiFailure, type Api } from './api.js';

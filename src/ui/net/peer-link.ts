@@ -3,7 +3,7 @@
  * does takes its place, and whoever was reading goes on there: all peers show the same revisions.
  */
 import { signal } from '@preact/signals';
-import type { PageClock } from '../../base/page-clock.js';
+import type { PageClock } from '../page-clock.js';
 
 export interface Peer {
   readonly name: string;

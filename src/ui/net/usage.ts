@@ -1,6 +1,6 @@
 /** How much processor and memory nodes and pods use, as `kubectl top` tells, with what was seen since the page was opened. */
 import { signal } from '@preact/signals';
-import type { PageClock } from '../../base/page-clock.js';
+import type { PageClock } from '../page-clock.js';
 import { cpuOf, bytesOf } from '../model/quantities.js';
 import type { Api } from './api.js';
 

@@ -11,7 +11,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
-import { systemCommand } from '../../../src/base/command.js';
+import { systemCommand } from '../../../src/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';

@@ -12,7 +12,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { systemCommand, type Command } from '../../../src/base/command.js';
+import { systemCommand, type Command } from '../../../src/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemCommand } from '../../../src/base/command.js';
+import { systemCommand } from '../../../src/host/command.js';
 import { noMetrics, type Labels, type Metrics } from '../../../src/base/metrics.js';
 import { EVENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { appendFile, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ALLOCATOR } from '../../../src/base/frugal-memory.js';
+import { ALLOCATOR } from '../../../src/host/frugal-memory.js';
 import { must } from './command.js';
 import { ROOT, type Lab } from './lab.js';
 

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { mkdtempSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemCommand, type Command } from '../../../src/base/command.js';
-import { follow, type Followed, type Following } from '../../../src/base/follower.js';
+import { systemCommand, type Command } from '../../../src/host/command.js';
+import { follow, type Followed, type Following } from '../../../src/host/line-monitor.js';
 
 export function inNamespace(namespace: string): Command {
   return {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemCommand, type Command } from '../../../src/base/command.js';
+import { systemCommand, type Command } from '../../../src/host/command.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeSpec } from '../../../src/api/types/core-v1.js';

@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
-import { systemCommand } from '../../../src/base/command.js';
+import { systemCommand } from '../../../src/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
 import {

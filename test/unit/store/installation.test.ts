@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createKindPolicies } from '../../../src/agent/kind-policies.js';
+import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';

@@ -1,8 +1,8 @@
 /** How a merge decides, rule by rule, on the real kinds; the same whichever side takes the other in. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { createKindPolicies } from '../../../src/agent/kind-policies.js';
-import { PARTITION_ANNOTATION } from '../../../src/agent/partitions.js';
+import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
+import { PARTITION_ANNOTATION } from '../../../src/cluster/partitions.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import type { ConflictValue } from '../../../src/store/crdt/conflicts.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createKindPolicies } from '../../../src/agent/kind-policies.js';
+import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';

@@ -3,7 +3,7 @@
  * anyway, and each that comes alone wakes that thread, finds the processor's caches cold, and is a message of its own to the sequencer.
  */
 import type { Clock } from '../../../base/clock.js';
-import { Company } from '../../../base/company.js';
+import { Company } from '../../../store/group-commit-delay.js';
 import type { FromFront, Mailbox, RequestHead } from './protocol.js';
 
 export class GatheredWrites {

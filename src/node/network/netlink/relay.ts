@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { getSystemErrorMap } from 'node:util';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { putProgram } from '../../../base/put-program.js';
+import { putProgram } from '../../../host/put-program.js';
 import { repliesIn, showLink, type Message, type Reply } from './messages.js';
 import { relayProgram } from './relay-program.js';
 

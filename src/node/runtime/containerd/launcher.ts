@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
-import { putProgram } from '../../../base/put-program.js';
+import { putProgram } from '../../../host/put-program.js';
 import type { LoneSandbox } from '../lone-sandboxes.js';
 import { pauseProgram } from '../pause-program.js';
 import { RuntimeError, type ContainerConfig, type SandboxConfig } from '../runtime.js';

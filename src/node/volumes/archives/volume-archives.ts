@@ -12,7 +12,7 @@ import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { Command } from '../../../base/command.js';
+import type { Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { capacityOf, DIRECTORY, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';

@@ -4,7 +4,7 @@
  */
 import { stat, writeFile } from 'node:fs/promises';
 import type { PodSecurityContext } from '../../../api/types/core-v1.js';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 
 const TIMEOUT_MS = 30 * 60_000;
 

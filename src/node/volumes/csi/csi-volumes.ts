@@ -14,8 +14,8 @@
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
-import type { Command } from '../../../base/command.js';
-import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import type { Command } from '../../../host/command.js';
+import { KeyedMutex } from '../keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, inUseName, needsAttachment } from '../../../api/storage/attachments.js';

@@ -1,7 +1,7 @@
 /** NFS exports, mounted for each pod below its own directory. */
 import { mkdir, readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 import type { NFSVolumeSource } from '../../../api/types/core-v1.js';
 import { VolumeError } from '../payloads.js';
 

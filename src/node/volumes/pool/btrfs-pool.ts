@@ -6,7 +6,7 @@
  */
 import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText } from '../../../base/log.js';
 import {

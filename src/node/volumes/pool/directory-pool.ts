@@ -1,7 +1,7 @@
 /** Volumes as plain directories, where there is no btrfs: nothing keeps a pod from filling the disk, but what it uses is reported. */
 import { chmod, mkdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import {
   checkVolumeName,

@@ -14,7 +14,7 @@
 import { constants } from 'node:fs';
 import { access, mkdir, readFile, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 import type { Logger } from '../../../base/log.js';
 import { mountPoints } from '../mounts.js';
 import { BtrfsPool } from './btrfs-pool.js';

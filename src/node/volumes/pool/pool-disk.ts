@@ -1,6 +1,6 @@
 /** What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for volumes alone. */
 import { open, stat } from 'node:fs/promises';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { PoolError } from './volume-pool.js';

@@ -12,8 +12,8 @@
 import { spawn } from 'node:child_process';
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../base/command.js';
-import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
+import { KeyedMutex } from '../keyed-mutex.js';
 import { mountPoints } from '../mounts.js';
 import { checkVolumeName, refusesWrites } from '../pool/volume-pool.js';
 

@@ -1,7 +1,7 @@
 /** Volumes with copies on other machines, as this node sees them: the parts put together. What each does is said in its own file. */
 import type { Readable } from 'node:stream';
 import { rfc3339, type Clock } from '../../../base/clock.js';
-import type { Command } from '../../../base/command.js';
+import type { Command } from '../../../host/command.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';

@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Transform, type Readable } from 'node:stream';
-import { runOrThrow, type Command } from '../../../base/command.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { feed } from '../feed.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';

@@ -3,7 +3,7 @@ import { rfc3339Micro, type Cancel, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { KeyedMutex } from '../keyed-mutex.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Command, CommandResult } from '../../../../src/base/command.js';
+import type { Command, CommandResult } from '../../../../src/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { writeHolders } from '../../../../src/api/address-holders.js';

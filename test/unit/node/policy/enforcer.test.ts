@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '../../../../src/base/clock.js';
-import type { Command } from '../../../../src/base/command.js';
+import type { Command } from '../../../../src/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';

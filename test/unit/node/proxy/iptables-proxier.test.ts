@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Command, CommandResult } from '../../../../src/base/command.js';
+import type { Command, CommandResult } from '../../../../src/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../../src/node/proxy/iptables-proxier.js';

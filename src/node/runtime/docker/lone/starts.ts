@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../../../../base/clock.js';
 import { deferred } from '../../../../base/deferred.js';
-import { putProgram } from '../../../../base/put-program.js';
+import { putProgram } from '../../../../host/put-program.js';
 import { RuntimeError } from '../../runtime.js';
 import { startProgram } from './start-program.js';
 

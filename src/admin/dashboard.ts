@@ -1,0 +1,149 @@
+/**
+ * The dashboard at `/ui/`: files that the build made, the same for everybody, and what its pages need to go on when their peer
+ * dies. All it shows comes from the API, with the token of whoever signed in.
+ */
+import { readFile } from 'node:fs/promises';
+import { extname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { ApiError, methodNotAllowed, notFoundPath } from '../api/errors.js';
+import type { ApiRequest, ApiResponse } from '../control/apiserver/http/exchange.js';
+import type { MembershipView } from '../p2p/membership-view.js';
+import { attributesOf } from '../cluster/liveness.js';
+
+export const DASHBOARD_PATH = '/ui/';
+
+/** Beside the built code; when the sources run as they are, in the last build. */
+const FOLDERS = ['../ui/', '../../dist/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)));
+
+const TYPES: Readonly<Record<string, string>> = {
+  '.html': 'text/html; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.svg': 'image/svg+xml',
+};
+
+/** Names of files carry the hash of what is in them, but for the page itself. */
+const FOR_EVER = 'public, max-age=31536000, immutable';
+
+const PREFLIGHT = {
+  'Access-Control-Allow-Methods': 'GET, POST, PUT, PATCH, DELETE',
+  'Access-Control-Allow-Headers': 'Authorization, Content-Type, Accept',
+  'Access-Control-Max-Age': '600',
+};
+
+export interface DashboardPeer {
+  readonly name: string;
+  /** Where its API is, such as `https://10.0.0.2:6443`. */
+  readonly url: string;
+}
+
+export interface DashboardDeps {
+  readonly self: string;
+  /** All that are known, also those out of reach. */
+  peers(): readonly DashboardPeer[];
+  /** Where the files may be; the first folder that has them counts. */
+  readonly folders?: readonly string[];
+}
+
+/** The peers of a cluster as browsers reach them. */
+export function dashboardPeers(membership: MembershipView): DashboardPeer[] {
+  return membership.members().flatMap((member) => {
+    const { address, apiPort } = attributesOf(member);
+    if (address === undefined || apiPort === undefined) return [];
+    const host = address.includes(':') ? `[${address}]` : address;
+    return [{ name: member.name, url: `https://${host}:${apiPort}` }];
+  });
+}
+
+/** Nothing but what this peer serves is run, and nobody is talked to but peers. */
+const contentPolicy = (peers: readonly DashboardPeer[]): string =>
+  [
+    `default-src 'none'`,
+    `script-src 'self'`,
+    `style-src 'self'`,
+    `img-src 'self'`,
+    `connect-src 'self' ${peers.flatMap(({ url }) => [url, url.replace(/^http/, 'ws')]).join(' ')}`.trimEnd(),
+    `base-uri 'none'`,
+    `form-action 'none'`,
+    `frame-ancestors 'none'`,
+    `require-trusted-types-for 'script'`,
+    `trusted-types 'none'`,
+  ].join('; ');
+
+export class Dashboard {
+  constructor(private readonly deps: DashboardDeps) {}
+
+  /**
+   * Lets the dashboard of another peer use this one's API, as it does when its own is gone. Its requests carry their token
+   * themselves, so nothing that the browser holds for this peer is lent. True: the browser only asked, and has been answered.
+   */
+  admitPage({ method, headers }: ApiRequest, response: ApiResponse): boolean {
+    const { origin } = headers;
+    if (origin === undefined || !this.deps.peers().some(({ url }) => url === origin)) return false;
+    response.setHeader('Access-Control-Allow-Origin', origin);
+    response.setHeader('Access-Control-Expose-Headers', 'Warning');
+    response.setHeader('Vary', 'Origin');
+    if (method !== 'OPTIONS') return false;
+    response.writeHead(204, PREFLIGHT).end('');
+    return true;
+  }
+
+  /** False when the path is none of the dashboard's. */
+  async answer(request: ApiRequest, response: ApiResponse, pathname: string): Promise<boolean> {
+    if (pathname === '/ui') {
+      response.writeHead(308, { Location: DASHBOARD_PATH }).end('');
+      return true;
+    }
+    if (!pathname.startsWith(DASHBOARD_PATH)) return false;
+    if (request.method !== 'GET' && request.method !== 'HEAD') throw methodNotAllowed();
+    const name = pathname.slice(DASHBOARD_PATH.length);
+    if (name === 'peers') this.answerPeers(response);
+    else await this.answerFile(request, response, name === '' ? 'index.html' : name);
+    return true;
+  }
+
+  private answerPeers(response: ApiResponse): void {
+    const { deps } = this;
+    const body = JSON.stringify({ self: deps.self, peers: deps.peers() });
+    response.writeHead(200, { 'Content-Type': 'application/json', 'Cache-Control': 'no-store' }).end(body);
+  }
+
+  private async answerFile({ headers, method }: ApiRequest, response: ApiResponse, name: string): Promise<void> {
+    // No folders, and nothing that is hidden.
+    if (!/^\w[\w-]*(\.\w[\w-]*)+$/.test(name)) throw notFoundPath();
+    const type = TYPES[extname(name)];
+    if (type === undefined) throw notFoundPath();
+    const packed = /\bbr\b/.test(String(headers['accept-encoding'] ?? ''));
+    const body = await this.read(packed ? `${name}.br` : name);
+    if (!body) {
+      if (name !== 'index.html') throw notFoundPath();
+      throw new ApiError(404, 'NotFound', 'this build has no dashboard: `npm run build` makes it');
+    }
+    const isPage = name === 'index.html';
+    const about = {
+      'Content-Type': type,
+      'Content-Length': body.length,
+      Vary: 'Accept-Encoding',
+      'Cache-Control': isPage ? 'no-cache' : FOR_EVER,
+      'X-Content-Type-Options': 'nosniff',
+      'Referrer-Policy': 'no-referrer',
+      'Cross-Origin-Opener-Policy': 'same-origin',
+      ...(packed ? { 'Content-Encoding': 'br' } : {}),
+      ...(isPage ? { 'Content-Security-Policy': contentPolicy(this.deps.peers()) } : {}),
+    };
+    response.writeHead(200, about).end(method === 'HEAD' ? '' : body);
+  }
+
+  /** From the disk each time: pages are opened rarely, and an agent's memory is dear. */
+  private async read(name: string): Promise<Buffer | undefined> {
+    for (const folder of this.deps.folders ?? FOLDERS) {
+      try {
+        return await readFile(join(folder, name));
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException;
+        if (code !== 'ENOENT' && code !== 'ENOTDIR') throw error;
+      }
+    }
+    return undefined;
+  }
+}

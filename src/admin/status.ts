@@ -1,0 +1,79 @@
+/** What `skein status` shows, as JSON. */
+import type { Member, MembershipView } from '../p2p/membership-view.js';
+import type { Refusal } from '../p2p/libp2p/refusals.js';
+import { FORMATS } from '../store/formats.js';
+import { holderOf, type PeerRegistry } from '../store/replication/peer-registry.js';
+import type { Replica } from '../store/replication/replica.js';
+import { attributesOf } from '../cluster/liveness.js';
+import { majorityState, withoutMajority } from '../cluster/majority-state.js';
+import { takenText } from '../cluster/node-name-claim.js';
+
+interface StatusSources {
+  readonly transport: { refusals(): readonly Refusal[] };
+  readonly membership: MembershipView;
+}
+
+export function describeStatus(
+  clusterId: string,
+  replica: Replica,
+  { transport, membership }: StatusSources,
+  nowMs: number,
+  storeWarnings: readonly string[],
+) {
+  const view = replica.view;
+  const members = membership.members();
+  const missing = members.filter(({ liveness }) => liveness === 'dead');
+  const heard = members.filter(({ liveness }) => liveness !== 'dead');
+  const answering = new Set(heard.flatMap((member) => attributesOf(member).answering ?? []));
+  const majority = majorityState(replica.registry, view?.voters ?? []);
+  const warnings = [
+    ...storeWarnings,
+    ...(view ? [] : ['no sequencer is in reach: reads may be old, writes wait']),
+    ...(view && !majority.held ? [`${withoutMajority(majority)}: Leases and StatefulSets stay as they are`] : []),
+    ...transport.refusals().map(refusalText),
+    ...displacedText(replica.registry),
+    ...missing.map((member) => missingText(member, answering.has(member.name))),
+  ];
+  return {
+    cluster: { id: clusterId },
+    self: { id: membership.self.id, name: membership.self.name },
+    mode: replica.currentMode,
+    leader: replica.leader,
+    view: view ?? null,
+    majority,
+    registered: replica.registry?.peers ?? [],
+    level: replica.level,
+    revision: replica.revision,
+    head: replica.position.head.revision,
+    peers: members.map((member) => ({
+      id: member.id,
+      name: member.name,
+      liveness: member.liveness,
+      /** How long it has been so, in milliseconds. */
+      sinceMs: Math.max(0, Math.round(nowMs - member.sinceMs)),
+      ...(member.id === membership.self.id ? { formats: FORMATS } : member.formats && { formats: member.formats }),
+      ...attributesOf(member),
+    })),
+    warnings,
+  };
+}
+
+function displacedText(registry: PeerRegistry | undefined): string[] {
+  return (registry?.peers ?? []).flatMap((peer) => {
+    const holder = registry && holderOf(registry, peer);
+    return holder ? [`peer ${peer.id} is no node: ${takenText(peer.name, holder)}`] : [];
+  });
+}
+
+function missingText(member: Member, answers: boolean): string {
+  const { name } = member;
+  if (attributesOf(member).witness) return `witness ${name} is not in reach: it does not count for a majority now`;
+  return answers
+    ? `peer ${name} is silent, but its machine answers: its pods stay there for now`
+    : `peer ${name} is not in reach: if it lives, it may take writes of its own (a split)`;
+}
+
+function refusalText({ peer, name, address, reason, by }: Refusal): string {
+  const who = `${name ?? peer} (${address})`;
+  return by === 'self' ? `peer ${who} is refused: ${reason}` : `peer ${who} refuses this one: ${reason}`;
+}

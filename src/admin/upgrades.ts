@@ -1,0 +1,122 @@
+/** What `skein upgrade` asks of this peer: to take an archive, from the caller or from another peer, and to start anew with it. */
+import { createHash } from 'node:crypto';
+import { createReadStream, createWriteStream, existsSync } from 'node:fs';
+import { mkdir, rename, rm } from 'node:fs/promises';
+import { request as httpsRequest, type RequestOptions } from 'node:https';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { badRequest, conflict, tooLarge } from '../api/errors.js';
+import { systemCommand, type Command } from '../host/command.js';
+import { HOME } from '../installation/layout.js';
+import { stageArchive, switchTo, upgradeState, type UpgradeState } from '../installation/upgrade.js';
+
+const MAX_ARCHIVE_BYTES = 256 * 2 ** 20;
+const IDLE_MS = 60_000;
+const HASH = /^[0-9a-f]{64}$/;
+/** Beside the images, on the port that only peers and administrators may use. */
+export const ARCHIVE_PATH = '/skein/archives/';
+
+const archivePath = (hash: string) => join(HOME, 'archives', `${hash}.tar.gz`);
+
+export interface UpgradesDeps {
+  /** This peer's certificate, for asking others. */
+  readonly tls: () => RequestOptions;
+  /** `host:port` of a peer's node server. */
+  readonly serverOf: (name: string) => string | undefined;
+  readonly command?: Command;
+}
+
+export interface UpgradeOrder {
+  /** SHA-256 of the archive. */
+  readonly hash: string;
+  /** Name of a peer that has the archive; else it is the body. */
+  readonly from: string | undefined;
+}
+
+export class Upgrades {
+  private isBusy = false;
+
+  constructor(private readonly deps: UpgradesDeps) {}
+
+  state(): Promise<UpgradeState> {
+    return upgradeState();
+  }
+
+  /** Resolves with the build's name when the service is about to start anew with it, or runs it already. */
+  async take(body: Readable, { hash, from }: UpgradeOrder): Promise<{ readonly build: string }> {
+    if (!HASH.test(hash)) throw badRequest('sha256 must be the SHA-256 of the archive');
+    const { build: present, onTrial } = await upgradeState();
+    const about = { group: 'skein.dev', resource: 'upgrades' };
+    if (present === undefined) {
+      throw conflict(
+        about,
+        hash.slice(0, 8),
+        'this agent is not a service made by `skein install`: upgrade this machine by hand',
+      );
+    }
+    if (this.isBusy || onTrial) throw conflict(about, hash.slice(0, 8), 'another upgrade of this peer is under way');
+    this.isBusy = true;
+    try {
+      const command = this.deps.command ?? systemCommand;
+      const file = archivePath(hash);
+      if (!existsSync(file)) await this.save(from === undefined ? body : await this.fetch(from, hash), hash, file);
+      const build = await stageArchive(command, file).catch(async (error: Error) => {
+        await rm(file, { force: true });
+        throw badRequest(error.message);
+      });
+      await switchTo(command, build);
+      return { build };
+    } finally {
+      this.isBusy = false;
+    }
+  }
+
+  private async save(source: Readable, hash: string, file: string): Promise<void> {
+    // Only the newest is kept, for the peers that come after this one.
+    await rm(join(HOME, 'archives'), { recursive: true, force: true });
+    await mkdir(join(HOME, 'archives'), { mode: 0o700, recursive: true });
+    const sum = createHash('sha256');
+    let size = 0;
+    await pipeline(
+      source,
+      async function* (parts: AsyncIterable<Buffer>) {
+        for await (const part of parts) {
+          size += part.length;
+          if (size > MAX_ARCHIVE_BYTES) throw tooLarge(MAX_ARCHIVE_BYTES);
+          sum.update(part);
+          yield part;
+        }
+      },
+      createWriteStream(`${file}.part`),
+    );
+    if (sum.digest('hex') !== hash) throw badRequest('the archive did not arrive whole: try again');
+    await rename(`${file}.part`, file);
+  }
+
+  private fetch(peer: string, hash: string): Promise<IncomingMessage> {
+    const server = this.deps.serverOf(peer);
+    if (server === undefined) throw badRequest(`there is no peer ${peer} to fetch the archive from`);
+    return new Promise((resolve, reject) => {
+      const url = `https://${server}${ARCHIVE_PATH}${hash}`;
+      const request = httpsRequest(url, { ...this.deps.tls(), timeout: IDLE_MS }, (response) => {
+        if (response.statusCode === 200) return resolve(response);
+        response.resume();
+        reject(badRequest(`the peer ${peer} does not have the archive any more`));
+      });
+      request.once('timeout', () => request.destroy(new Error('no answer in time')));
+      request.once('error', ({ message }) => reject(badRequest(`cannot fetch the archive from ${peer}: ${message}`)));
+      request.end();
+    });
+  }
+}
+
+/** Gives another peer the archive that this one has. False for other paths. */
+export function serveArchive(request: IncomingMessage, response: ServerResponse): boolean {
+  if (!request.url?.startsWith(ARCHIVE_PATH)) return false;
+  const hash = request.url.slice(ARCHIVE_PATH.length);
+  if (!HASH.test(hash) || !existsSync(archivePath(hash))) response.writeHead(404).end();
+  else pipeline(createReadStream(archivePath(hash)), response).catch(() => response.destroy());
+  return true;
+}

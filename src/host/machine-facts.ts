@@ -1,0 +1,62 @@
+/** Facts about this machine, as the kernel tells them. */
+import { readFile, statfs } from 'node:fs/promises';
+import { cpus, release, totalmem } from 'node:os';
+
+/** What the kubelet must be told of the machine it is on. */
+export interface MachineFacts {
+  /** `amd64`, `arm64`: Go's names. */
+  readonly architecture: string;
+  readonly bootId: string;
+  readonly machineId: string;
+  readonly systemUuid: string;
+  readonly kernelVersion: string;
+  readonly osImage: string;
+  readonly cpus: number;
+  readonly memoryBytes: number;
+  readonly ephemeralStorageBytes: number;
+  /** Newest readings; a machine under pressure is reported as such. */
+  readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
+}
+
+const ARCHITECTURES: Readonly<Record<string, string>> = {
+  x64: 'amd64',
+  arm64: 'arm64',
+  arm: 'arm',
+  ppc64: 'ppc64le',
+  s390x: 's390x',
+};
+
+export async function readMachineFacts(dataDir: string): Promise<Omit<MachineFacts, 'pressure'>> {
+  const disk = await statfs(dataDir);
+  const machineId = (await readText('/etc/machine-id')) || (await readText('/var/lib/dbus/machine-id'));
+  return {
+    architecture: ARCHITECTURES[process.arch] ?? process.arch,
+    bootId: await readText('/proc/sys/kernel/random/boot_id'),
+    machineId,
+    systemUuid: (await hardwareId()) || machineId,
+    kernelVersion: release(),
+    osImage: osImageOf(await readText('/etc/os-release')),
+    cpus: Math.max(1, cpus().length),
+    memoryBytes: totalmem(),
+    ephemeralStorageBytes: disk.blocks * disk.bsize,
+  };
+}
+
+/** Its firmware's UUID, or the serial number of a board that has none; empty where neither is to be read. */
+async function hardwareId(): Promise<string> {
+  const uuid = await readText('/sys/class/dmi/id/product_uuid');
+  return uuid.toLowerCase() || (/^Serial\s*:\s*(\S+)/m.exec(await readText('/proc/cpuinfo'))?.[1] ?? '');
+}
+
+/** As the kubelet does: the distribution's pretty name (os-release(5)). */
+function osImageOf(osRelease: string): string {
+  return /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1] ?? 'Linux';
+}
+
+async function readText(path: string): Promise<string> {
+  try {
+    return (await readFile(path, 'utf8')).trim();
+  } catch {
+    return '';
+  }
+}
