@@ -15,6 +15,7 @@ import { parseLabelSelector } from '../api/selectors/label.js';
 import type { Node } from '../api/types/core-v1.js';
 import { bodyOf, type ApiResponse } from '../control/apiserver/http/exchange.js';
 import type { ResourcePath } from '../control/apiserver/http/request-info.js';
+import { isReady } from '../api/readiness.js';
 
 export const LOGS_PATH = '/skein/v1/logs';
 /** How long a node may take to begin. */
@@ -84,9 +85,6 @@ async function* textLines(stream: AsyncIterable<Buffer>): AsyncGenerator<string>
 const missing = (node: string, error: unknown, time: string): Line => {
   return { time, whole: `${time} !${node} ${errorText(error).replaceAll('\n', ' ')}` };
 };
-
-const isReady = ({ status }: Node) =>
-  status?.conditions?.some(({ type, status: value }) => type === 'Ready' && value === 'True') === true;
 
 export async function sendMergedLogs(deps: LogsDeps, { searchParams }: URL, response: ApiResponse): Promise<void> {
   const tail = tailOf(searchParams);

@@ -28,7 +28,7 @@ import { createApi } from './api.js';
 import type { AgentBase } from './base.js';
 import { runsPods, type AgentConfig } from './config.js';
 import { createControlPlane } from './control-plane.js';
-import { Gate, Gatekeeper } from '../cluster/peer-allowlist.js';
+import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
 import { Certificates } from '../security/identity/certificates.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, kubernetesIp, type Enrolment, type MachineNames } from './identity.js';
@@ -36,7 +36,7 @@ import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
 import { createMesh, type Mesh } from './mesh.js';
 import { createNode, vacateNode, type NodeSettings } from './node.js';
-import { NodeSeat } from '../cluster/node-name-claim.js';
+import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { raisePriority } from '../host/priority.js';
 import { preflight } from './preflight.js';
@@ -138,7 +138,7 @@ async function assemble(
 ): Promise<{ readonly agent: Service; readonly replica: Replica }> {
   const { identity } = enrolment;
   const registry = KindRegistry.load();
-  const gate = new Gate();
+  const gate = new PeerAllowlist();
   const listenHost = listenHostOf(config, address);
   const mesh = createMesh(base, config, address, listenHost, enrolment, gate, {
     apiPort: config.apiPort,
@@ -177,7 +177,7 @@ async function assemble(
     isCurrent: () => replica.view !== undefined,
     access: api,
   };
-  const node = new NodeSeat(
+  const node = new NodeNameClaim(
     {
       ...base,
       registry: () => replica.registry,
@@ -190,7 +190,9 @@ async function assemble(
     config.dataDir,
   );
   const server = api.createServer((archive) => node.importImage(archive));
-  const gatekeeper = new Gatekeeper(base, gate, mesh, replica, () => onFailure(new Error(removedText(config.dataDir))));
+  const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
+    onFailure(new Error(removedText(config.dataDir))),
+  );
   const control = createControlPlane(base, config, { ...enrolment, ipv6 }, mesh, store, api, registry, onFailure);
   const damage = new StoreConditions({ ...base, client: api.client, replica }, config.dataDir, identity.nodeName);
   const search = new PeerSearch(

@@ -25,7 +25,7 @@ import { createMergeReporter } from '../cluster/partition-warnings.js';
 import { dnsIp, kubernetesIp } from './identity.js';
 import { createApiEndpoints, createMachineWatch, createNodeLiveness, deadNodes } from '../cluster/liveness.js';
 import { machinePorts, type MachinePorts } from './machine-ports.js';
-import type { Meeting } from './mesh.js';
+import type { MeshView } from './mesh.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
 import { RoleLeases } from '../cluster/role-leases.js';
 import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
@@ -56,7 +56,7 @@ export function createControlPlane(
   base: ComponentBase,
   settings: ControlPlaneSettings,
   authority: Authority,
-  mesh: Meeting,
+  mesh: MeshView,
   { replica, writes }: Store,
   api: RoleApi,
   registry: KindRegistry,
@@ -103,7 +103,7 @@ function roleFactories(
   base: ComponentBase,
   settings: ControlPlaneSettings,
   { identity, ca, ipv6 }: Authority,
-  { membership, podAnswers }: Meeting,
+  { membership, podAnswers }: MeshView,
   watch: MachineWatch,
   api: RoleApi,
   registry: KindRegistry,

@@ -13,6 +13,7 @@ import { IngressProxy } from '../node/ingress/ingress-proxy.js';
 import { runsPods, type AgentConfig } from './config.js';
 import { machinePorts, type MachinePorts } from './machine-ports.js';
 import type { NodeDeps } from './kubelet.js';
+import { isReady } from '../api/readiness.js';
 
 export interface IngressSettings {
   readonly config: Pick<
@@ -31,8 +32,6 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
   if (!config.ingress || !runsPods(config)) return undefined;
   const directory = join(config.dataDir, 'ingress');
   const events = createEventRecorder(deps, { component: 'skein-ingress' });
-  const isReady = ({ status }: Node) =>
-    status?.conditions?.some(({ type, status: truth }) => type === 'Ready' && truth === 'True') === true;
   return new IngressProxy(
     {
       ...deps,

@@ -4,7 +4,7 @@ import type { Service } from '../base/lifecycle.js';
 import type { PodAnswers } from '../control/controllers/index.js';
 import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 import { Libp2pTransport } from '../p2p/libp2p/transport.js';
-import type { Knock } from '../p2p/machine-watch.js';
+import type { TcpProbe } from '../p2p/machine-watch.js';
 import { Membership } from '../p2p/membership.js';
 import { PeerExchange } from '../p2p/peer-exchange.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
@@ -14,7 +14,7 @@ import type { NodeIdentity } from '../security/ca/identity-store.js';
 import { fileAddressBook } from '../p2p/address-book.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
-import type { Gate } from '../cluster/peer-allowlist.js';
+import type { PeerAllowlist } from '../cluster/peer-allowlist.js';
 import { Isolation } from '../cluster/isolation.js';
 import type { Enrolment } from './identity.js';
 import type { PeerAttributes } from '../cluster/liveness.js';
@@ -22,16 +22,16 @@ import type { MachineAddress } from '../host/machine-address.js';
 import { createPodAnswers } from '../cluster/remote-readiness.js';
 
 /** How this peer meets the others. */
-export interface Meeting {
+export interface MeshView {
   readonly transport: Transport;
   readonly membership: Membership;
   /** Asks a machine, not its agent, for a sign of life. */
-  readonly knock: Knock;
+  readonly tcpProbe: TcpProbe;
   /** Asks a pod on another machine whether it serves. */
   readonly podAnswers: PodAnswers;
 }
 
-export interface Mesh extends Meeting {
+export interface Mesh extends MeshView {
   readonly transport: Libp2pTransport;
   /** In the order to start them: who listens comes before what speaks. */
   readonly services: readonly Service[];
@@ -56,7 +56,7 @@ export function createMesh(
   address: MachineAddress,
   listenHost: string,
   enrolment: MeshEnrolment,
-  gate: Gate,
+  gate: PeerAllowlist,
   own: Omit<PeerAttributes, 'address'>,
 ): Mesh {
   const { identity, peers } = enrolment;
@@ -101,13 +101,13 @@ export function createMesh(
     isolation.begin(seconds);
     transport.enforceDenials();
   };
-  const knock: Knock = async (at, timeoutMs) =>
+  const tcpProbe: TcpProbe = async (at, timeoutMs) =>
     isolation.reason === undefined && (await probeTcp(base.clock, at, timeoutMs)) !== 'silent';
   const services = [membership, new PeerExchange(base, transport), transport];
   return {
     transport,
     membership,
-    knock,
+    tcpProbe,
     podAnswers: createPodAnswers(base.clock),
     services,
     announce,

@@ -15,6 +15,7 @@ import type { PodIdentity, Runtime, Sandbox } from '../node/runtime/runtime.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import { nodeReference } from './eviction.js';
 import type { NodeDeps } from './kubelet.js';
+import { isReady } from '../api/readiness.js';
 
 export interface NodePolicies {
   readonly enforcer: PolicyEnforcer;
@@ -48,14 +49,13 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
     { ...deps, command: launchedCommand, tableEvents, nodeEvent, sandboxes },
     { nodeName },
   );
-  const isReady = (name: string) =>
-    deps.nodes.get('', name)?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True');
+  const isNodeReady = (name: string) => isReady(deps.nodes.get('', name));
   return {
     enforcer,
     handler: announcementHandler((pod, addresses) => enforcer.ready(pod, addresses)),
     async ready(pod, addresses) {
       await enforcer.ready(pod, addresses);
-      const nodes = [...enforcer.concerned(pod)].filter(isReady).slice(0, MAX_ANNOUNCEMENTS);
+      const nodes = [...enforcer.concerned(pod)].filter(isNodeReady).slice(0, MAX_ANNOUNCEMENTS);
       await announce({ post: postTo(deps), log: deps.log }, nodes, { pod, addresses });
     },
   };

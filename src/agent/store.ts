@@ -15,7 +15,7 @@ import { createKindPolicies } from '../cluster/kind-policies.js';
 import { majorityExecutor } from '../cluster/majority.js';
 import { majorityState, withoutMajority } from '../cluster/majority-state.js';
 import { deadNodes } from '../cluster/liveness.js';
-import type { Meeting } from './mesh.js';
+import type { MeshView } from './mesh.js';
 import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';
 import { replicaSettings, type ReplicaConfig } from './replica-settings.js';
 
@@ -31,7 +31,7 @@ export function createStore(
   base: ComponentBase,
   config: StoreSettings,
   { identity, founded }: { readonly identity: Pick<NodeIdentity, 'serviceCidr'>; readonly founded: boolean },
-  { transport, membership }: Meeting,
+  { transport, membership }: MeshView,
   registry: KindRegistry,
   disk: Disk,
   seal?: MessageSeal,

@@ -7,7 +7,7 @@ let block = new ArrayBuffer(0);
 let used = 0;
 
 /** So many zero bytes that nobody else gets. Whoever keeps them keeps the block that they are part of. */
-export function passingRoom(length: number): Uint8Array {
+export function pooledBuffer(length: number): Uint8Array {
   if (length > MOST_SHARED_BYTES) return new Uint8Array(length);
   if (used + length > block.byteLength) {
     block = new ArrayBuffer(BLOCK_BYTES);

@@ -6,6 +6,7 @@ import { dirname, resolve } from 'node:path';
 import { parse as parseYaml } from 'yaml';
 import { readTextFile } from '../base/text.js';
 import { CliError, systemText } from './failure.js';
+import { isRecord } from '../base/is-record.js';
 
 /** What is needed to talk to a cluster as somebody. PEM texts are decoded, files are read. */
 export interface Credentials {
@@ -34,8 +35,6 @@ export interface Kubeconfig {
   readonly currentContext: string;
 }
 
-const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const textOf = (value: unknown): string | undefined => (typeof value === 'string' && value !== '' ? value : undefined);
 
 /** Reads and merges files. Throws a {@link CliError} for one that cannot be read or is no kubeconfig. */
@@ -63,7 +62,7 @@ function readFile(file: string): Fields {
     throw new CliError(`error loading config file "${file}": ${systemText(cause)}`, 1, { cause });
   }
   if (content === null || content === undefined) return {};
-  if (!isFields(content) || (content['kind'] !== undefined && content['kind'] !== 'Config')) {
+  if (!isRecord(content) || (content['kind'] !== undefined && content['kind'] !== 'Config')) {
     throw new CliError(`error loading config file "${file}": it is not a kubeconfig`);
   }
   return content;
@@ -72,11 +71,11 @@ function readFile(file: string): Fields {
 function collect(list: unknown, key: string, dir: string, into: Map<string, Entry>): void {
   if (!Array.isArray(list)) return;
   for (const item of list as unknown[]) {
-    if (!isFields(item)) continue;
+    if (!isRecord(item)) continue;
     const name = textOf(item['name']);
     if (name === undefined || into.has(name)) continue;
     const fields = item[key];
-    into.set(name, { fields: isFields(fields) ? fields : {}, dir });
+    into.set(name, { fields: isRecord(fields) ? fields : {}, dir });
   }
 }
 

@@ -8,6 +8,7 @@ import { COPIES, homesOf, writeLeaseName } from '../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import { CliError, UsageError } from './failure.js';
+import { isReady } from '../api/readiness.js';
 
 /** From `OLD=NEW`, given once for each machine. */
 export function movesOf(texts: readonly string[]): ReadonlyMap<string, string> {
@@ -61,9 +62,6 @@ export async function standIn(client: Client, node: string, moves: ReadonlyMap<s
 
 const notThere = (gone: string) =>
   new CliError(`its machine ${gone} is not there: say which one takes its place with --move ${gone}=NODE`);
-
-const isReady = (node: Node | undefined) =>
-  node?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
 
 async function find<T>(ask: () => Promise<T>): Promise<T | undefined> {
   try {

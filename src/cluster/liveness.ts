@@ -5,7 +5,7 @@ import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { ApiEndpoint, ApiEndpoints, NodeLiveness } from '../control/controllers/index.js';
 import type { NodeHeartbeats } from '../control/apiserver/reads/node-leases.js';
-import { MachineWatch, type Knock, type Silenced } from '../p2p/machine-watch.js';
+import { MachineWatch, type TcpProbe, type Silenced } from '../p2p/machine-watch.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 
@@ -55,13 +55,13 @@ function holdersOf(membership: MembershipView): (name: string) => readonly Membe
 /** Finds out what is left of those who are not heard, and of nodes that this peer has never heard. */
 export function createMachineWatch(
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
-  { membership, knock }: { readonly membership: MembershipView; readonly knock: Knock },
+  { membership, tcpProbe }: { readonly membership: MembershipView; readonly tcpProbe: TcpProbe },
   reader: Pick<ObjectReader, 'list'>,
 ): MachineWatch {
   const watch = new MachineWatch({
     clock,
     log,
-    knock,
+    tcpProbe,
     silenced() {
       const members = nodesOf(membership);
       const heard = new Set(members.filter(({ liveness }) => liveness === 'alive').map(({ name }) => name));

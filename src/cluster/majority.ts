@@ -8,7 +8,7 @@ import { ApiError } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
 import type { KindPolicies, Partition } from '../store/kind-policy.js';
 import type { ObjectKey, WriteExecutor, WriteReply, WriteTransaction } from '../store/object-store.js';
-import { REGISTRY_OBJECT, type PeerRegistry, type Standing } from '../store/replication/peer-registry.js';
+import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from '../store/replication/peer-registry.js';
 import { majorityState, withoutMajority, type MajorityState } from './majority-state.js';
 import { removePeer, type PeerRemoval } from './peer-removal.js';
 
@@ -19,7 +19,7 @@ export interface MajorityDeps {
   readonly policies: KindPolicies;
   readonly metrics: Metrics;
   /** Undefined unless this peer is the sequencer. */
-  readonly standing: () => Standing | undefined;
+  readonly standing: () => MajorityStanding | undefined;
 }
 
 /** What the guard looks at of a request. */
@@ -67,7 +67,7 @@ class Guard implements WriteTransaction {
     private readonly inner: WriteTransaction,
     private readonly request: Request,
     private readonly policies: KindPolicies,
-    private readonly standing: Standing,
+    private readonly standing: MajorityStanding,
     private readonly refusals: Counter,
   ) {
     this.nowMs = inner.nowMs;

@@ -18,7 +18,7 @@ export interface LocalNode extends Service {
 /** Says, in a data directory, that the next start may give this machine another name. */
 export const NAME_TAKEN_FILE = 'name-taken';
 
-export interface NodeSeatDeps {
+export interface NodeNameClaimDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /** Who belongs to the cluster, as far as this peer knows. */
@@ -43,7 +43,7 @@ export const takenText = (name: string, holder: Pick<RegisteredPeer, 'id'>): str
   `another machine of this cluster is the node "${name}": start this one with another --name, or remove the other ` +
   `(skein peer remove ${holder.id})`;
 
-export class NodeSeat implements LocalNode {
+export class NodeNameClaim implements LocalNode {
   readonly name = 'node-seat';
   private node: LocalNode | undefined;
   private holder: RegisteredPeer | undefined;
@@ -51,7 +51,7 @@ export class NodeSeat implements LocalNode {
   private cancel: Cancel = () => undefined;
 
   constructor(
-    private readonly deps: NodeSeatDeps,
+    private readonly deps: NodeNameClaimDeps,
     private readonly self: { readonly id: string; readonly name: string },
     private readonly dataDir: string,
   ) {}

@@ -9,7 +9,7 @@ import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
-import { StoreFollower } from '../store/follower.js';
+import { ResourceObserver } from '../store/resource-observer.js';
 import { FIRST_FORMAT, FORMATS, formatRefusal, type Formats } from '../store/formats.js';
 import type { Replica } from '../store/replication/replica.js';
 import { REGISTRY_OBJECT } from '../store/replication/peer-registry.js';
@@ -18,7 +18,7 @@ import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
 /** How long a peer that finds itself removed goes on, in milliseconds: whoever asked it to do that waits for the answer. */
 const FAREWELL_MS = 1_000;
 
-export class Gate {
+export class PeerAllowlist {
   private readonly revoked = new Set<string>();
   private level = FIRST_FORMAT;
 
@@ -58,28 +58,28 @@ export class Gate {
 }
 
 /** What the gatekeeper needs of the mesh. */
-export interface GatedMesh {
+export interface AllowlistedMesh {
   readonly transport: { readonly self: PeerInfo; enforceDenials(): void; forget(peer: PeerId): void };
   readonly membership: MembershipView & { forget(peer: PeerId): void };
 }
 
 /** Keeps the gate up to date with the store, and closes the connections that it forbids. */
-export class Gatekeeper implements Service {
+export class PeerAllowlistEnforcer implements Service {
   readonly name = 'gatekeeper';
-  private readonly follower: StoreFollower;
+  private readonly follower: ResourceObserver;
   private stops: (() => void)[] = [];
 
   /** @param onRemoved this peer itself was removed: it has to end. */
   constructor(
     private readonly deps: { readonly clock: Clock; readonly log: Logger },
-    private readonly gate: Gate,
-    private readonly mesh: GatedMesh,
+    private readonly gate: PeerAllowlist,
+    private readonly mesh: AllowlistedMesh,
     replica: Replica,
     private readonly onRemoved: () => void,
   ) {
     const { group, resource } = REGISTRY_OBJECT;
     const level = () => this.onLevel(replica.level);
-    this.follower = new StoreFollower(
+    this.follower = new ResourceObserver(
       this.name,
       replica,
       [

@@ -2,7 +2,12 @@
 import { rfc3339 } from '../base/clock.js';
 import { ApiError, badRequest, conflict, notFound } from '../api/errors.js';
 import type { WriteReply, WriteTransaction } from '../store/object-store.js';
-import { isSettled, REGISTRY_OBJECT, type PeerRegistry, type Standing } from '../store/replication/peer-registry.js';
+import {
+  isSettled,
+  REGISTRY_OBJECT,
+  type PeerRegistry,
+  type MajorityStanding,
+} from '../store/replication/peer-registry.js';
 import { REVOKED_PEERS, revokedPeer, revokedPeerKey, type RevokedPeer } from '../store/replication/revoked-peer.js';
 import { majorityState, withoutMajority } from './majority-state.js';
 
@@ -23,7 +28,7 @@ const PEERS = { group: 'skein.dev', resource: 'peers' };
 /** Part of the write path: never throws for what a user may have done wrong. */
 export function removePeer(
   transaction: WriteTransaction,
-  standing: Standing,
+  standing: MajorityStanding,
   { name, force }: PeerRemoval['removePeer'],
 ): WriteReply {
   try {

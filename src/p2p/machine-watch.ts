@@ -28,12 +28,12 @@ export interface Trace {
 }
 
 /** True when the machine at the address answered in time, whatever it said. */
-export type Knock = (address: string, timeoutMs: number) => Promise<boolean>;
+export type TcpProbe = (address: string, timeoutMs: number) => Promise<boolean>;
 
 export interface MachineWatchDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly knock: Knock;
+  readonly tcpProbe: TcpProbe;
   /** Everybody who is not heard now. */
   readonly silenced: () => readonly Silenced[];
   /** Machines that answered others. */
@@ -143,10 +143,10 @@ export class MachineWatch implements Service {
   }
 
   private async tryAt(name: string, machine: Machine): Promise<void> {
-    const { clock, knock } = this.deps;
+    const { clock, tcpProbe } = this.deps;
     const { timeoutMs = 400, retryMs = 200, maxRetryMs = 10_000, againMs = 1_000 } = this.options;
     const tries = machine.addresses.slice(0, MAX_ADDRESSES).map(async (address) => {
-      if (!(await knock(address, timeoutMs))) throw new Error('no answer');
+      if (!(await tcpProbe(address, timeoutMs))) throw new Error('no answer');
     });
     const answered = await Promise.any(tries).then(
       () => true,

@@ -10,7 +10,7 @@ const QUIET_MS = 2;
 /** Nor is the first to come kept for longer, in milliseconds. */
 const LONGEST_MS = 20;
 
-export class Company {
+export class GroupCommitDelay {
   /** Requests that waited or were under way at once, lately. */
   private usual = 1;
   private waiting = 0;
@@ -24,7 +24,7 @@ export class Company {
   ) {}
 
   /** Whether those who wait may go. If not, they are told when nobody else comes. */
-  isThere(waiting: number, underWay: number): boolean {
+  isBatchReady(waiting: number, underWay: number): boolean {
     this.waiting = waiting;
     this.underWay = underWay;
     this.usual = Math.max(this.usual, waiting + underWay);

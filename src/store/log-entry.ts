@@ -4,13 +4,13 @@
  */
 import { crc32 } from 'node:zlib';
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
-import { passingRoom } from '../base/buffer-pool.js';
+import { pooledBuffer } from '../base/buffer-pool.js';
 import { isWithin, type VersionRange } from '../base/version-range.js';
 import { FIRST_FORMAT, FORMATS } from './formats.js';
 import type { Revision } from './object-store.js';
 import type { Stamp } from './stamp.js';
 
-/** Names one reign of a sequencer. Ordered by number, then by peer id; no two peers can hold the same epoch. */
+/** Names one term of a sequencer. Ordered by number, then by peer id; no two peers can hold the same epoch. */
 export interface Epoch {
   readonly n: number;
   readonly leader: string;
@@ -49,7 +49,7 @@ export type EntryChange =
    * it is what goes to disks and to peers that are brought over.
    */
   | { readonly op: 'merge'; readonly key: string; readonly record: Uint8Array; readonly final?: true }
-  /** Marks the start of a reign. */
+  /** Marks the start of a term. */
   | { readonly op: 'reign' };
 
 export type Entry = EntryChange & {
@@ -95,7 +95,7 @@ export const seal = (data: unknown, format: number = FIRST_FORMAT): Uint8Array =
 
 /** The same for what is sent or written and then dropped: it shares its memory with others, all of which stays while one is kept. */
 export const sealInPassing = (data: unknown, format: number = FIRST_FORMAT): Uint8Array =>
-  sealInto(passingRoom, data, format);
+  sealInto(pooledBuffer, data, format);
 
 const ownRoom = (length: number) => new Uint8Array(length);
 

@@ -8,6 +8,7 @@ import { freezeObject } from './frozen-object.js';
 import type { Revision } from './object-store.js';
 import { deepEqual, type ObjectRecord } from './record.js';
 import { stampMs } from './stamp.js';
+import { isRecord } from '../base/is-record.js';
 
 export type FieldPath = readonly (string | number)[];
 
@@ -96,9 +97,6 @@ function writersOf(before: KubeObject | undefined, after: KubeObject): string[] 
 const nameOf = ({ manager, operation, subresource, apiVersion }: ManagedFieldsEntry) =>
   `${manager} ${operation} ${subresource} ${apiVersion}`;
 
-const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 /** The smallest parts that differ. Lists are compared item by item while they are equally long. */
 export function fieldChanges(before: unknown, after: unknown): FieldChange[] {
   const out: FieldChange[] = [];
@@ -122,7 +120,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 function compare(old: unknown, now: unknown, path: (string | number)[], out: FieldChange[]): void {
   if (old === now) return;
-  if (isMap(old) && isMap(now)) {
+  if (isRecord(old) && isRecord(now)) {
     for (const key in old) compareInside(key, old[key], now[key], path, out);
     for (const key in now) if (!Object.hasOwn(old, key)) compareInside(key, undefined, now[key], path, out);
   } else if (Array.isArray(old) && Array.isArray(now) && old.length === now.length) {
@@ -159,7 +157,7 @@ function withField(value: unknown, [key, ...rest]: FieldPath, wanted: unknown): 
   if (Array.isArray(value)) {
     return value.map((item: unknown, i) => (i === key ? withField(item, rest, wanted) : item));
   }
-  const map = isMap(value) ? value : {};
+  const map = isRecord(value) ? value : {};
   const field = withField(Object.hasOwn(map, key) ? map[key] : undefined, rest, wanted);
   const entries = Object.entries(map).filter(([name]) => name !== key);
   return Object.fromEntries(field === undefined ? entries : [...entries, [String(key), field]]);

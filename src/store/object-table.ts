@@ -7,7 +7,7 @@ import { parseKey, RevisionGone, type Revision, type StoreEvent, type StoreWatch
 import type { ObjectHistory } from './object-history.js';
 import type { DigestTree } from './digest-tree.js';
 import type { ObjectRecord } from './record.js';
-import { isLive, type HeldRecord } from './resting-record.js';
+import { isLive, type HeldRecord } from './packed-record.js';
 import { TableContents } from './table-contents.js';
 import { Watchers } from './watchers.js';
 

@@ -3,7 +3,7 @@ import type { KubeObject } from '../api/object.js';
 import { DigestTree } from './digest-tree.js';
 import { parseKey, type ObjectKey } from './object-store.js';
 import type { ObjectRecord } from './record.js';
-import { isLive, recordOf, type HeldRecord } from './resting-record.js';
+import { isLive, recordOf, type HeldRecord } from './packed-record.js';
 import { SortedKeys } from './sorted-keys.js';
 
 /** Sorts like (namespace, name): a namespace that is another's prefix must not mix with it. */

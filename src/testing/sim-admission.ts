@@ -1,11 +1,11 @@
 /** The admission of a simulated peer, by the gate of the agent. */
-import type { Gate } from '../cluster/peer-allowlist.js';
+import type { PeerAllowlist } from '../cluster/peer-allowlist.js';
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerInfo } from '../p2p/transport.js';
 import type { Formats } from '../store/formats.js';
 import { pack, unpack } from '../store/log-entry.js';
 
-export const admissionOf = (gate: Gate): Admission => ({
+export const admissionOf = (gate: PeerAllowlist): Admission => ({
   hello: (self) => pack({ ...self, ...gate.own }),
   admit(_, hello) {
     const { level, ...peer } = unpack(hello) as PeerInfo & Formats;

@@ -20,7 +20,7 @@ import { MetricsApis } from '../control/apiserver/resourcemetrics/metrics-apis.j
 import { ResourceMetrics } from '../control/apiserver/resourcemetrics/resource-metrics.js';
 import { UsageSampler, type KubeletReader } from '../control/apiserver/resourcemetrics/sampler.js';
 import type { StatsSummary } from '../control/apiserver/resourcemetrics/usage.js';
-import type { Meeting } from '../agent/mesh.js';
+import type { MeshView } from '../agent/mesh.js';
 import { ClaimVolumes } from '../node/volumes/claims/claim-volumes.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
 import { Membership } from '../p2p/membership.js';
@@ -46,7 +46,7 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   readonly cpuOfPods?: (machine: string) => number;
 }
 
-type Surroundings = Pick<Meeting, 'knock' | 'podAnswers'> & { readonly kubelets: KubeletReader };
+type Surroundings = Pick<MeshView, 'tcpProbe' | 'podAnswers'> & { readonly kubelets: KubeletReader };
 
 function createAgent(
   parts: ProcessParts,
@@ -185,7 +185,7 @@ export class WholeCluster {
       return machine?.powered && there ? machine : undefined;
     };
     return {
-      async knock(address, timeoutMs) {
+      async tcpProbe(address, timeoutMs) {
         const answers = () => reached((machine) => address.startsWith(`${machine.address}:`)) !== undefined;
         await clock.sleep(1);
         if (!answers()) await clock.sleep(timeoutMs);

@@ -4,7 +4,7 @@
  *
  * Everything runs on one `SimClock` and seeded randomness, so a run depends on nothing but its seed.
  */
-import { Gate, Gatekeeper } from '../cluster/peer-allowlist.js';
+import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
 import { createKindPolicies } from '../cluster/kind-policies.js';
 import { majorityExecutor } from '../cluster/majority.js';
 import { createPeerNetwork } from '../cluster/peer-network.js';
@@ -43,7 +43,7 @@ export interface ProcessParts {
   readonly disk: Disk;
   readonly mayFound: boolean;
   /** Whom the transport talks to. */
-  readonly gate: Gate;
+  readonly gate: PeerAllowlist;
   /** What the build knows. */
   readonly formats: VersionRange;
   /** The cluster removed this machine: its process has to end. */
@@ -169,7 +169,7 @@ function replicaProcess(parts: ProcessParts, options: SimClusterOptions, own: Ki
     },
     { ...SIM_SETTINGS, ...options.settings, mayFound },
   );
-  const gatekeeper = new Gatekeeper(parts, gate, { transport, membership }, replica, parts.onRemoved);
+  const gatekeeper = new PeerAllowlistEnforcer(parts, gate, { transport, membership }, replica, parts.onRemoved);
   return {
     membership,
     replica: options.disguise?.(replica, parts.id) ?? replica,
@@ -218,7 +218,7 @@ export class SimPeer {
     const { cluster, id, random, formats } = this;
     const clock = cluster.clock.skewed(this.offsetMs, 1 + (random.next() - 0.5) / 500);
     const log = cluster.logger(id);
-    const gate = new Gate(formats);
+    const gate = new PeerAllowlist(formats);
     const self = { id, name: id, addresses: [], formats, ...(this.isWitness ? { witness: true } : {}) };
     const transport = cluster.network.transport(self, admissionOf(gate));
     const onRemoved = () => {

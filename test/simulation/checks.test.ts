@@ -100,7 +100,7 @@ describe('the checks of the histories', function () {
 
   it('find two that lead in one epoch', () => {
     const disguise: Breakage['disguise'] = (replica) => disguised(replica, { currentMode: 'leading' });
-    return assertFoundOut({ whole: true, disguise }, /epoch .* has two reigns/);
+    return assertFoundOut({ whole: true, disguise }, /epoch .* has two terms/);
   });
 });
 

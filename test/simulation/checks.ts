@@ -33,7 +33,7 @@ export class Observer {
   readonly problems: string[] = [];
   private readonly segments: Segment[] = [];
   private readonly revisions = new Map<Life, number>();
-  private readonly reigns = new Map<string, Life>();
+  private readonly terms = new Map<string, Life>();
   private readonly holders = new Map<string, string>();
 
   constructor(private readonly cluster: SimCluster) {
@@ -140,9 +140,9 @@ export class Observer {
     if (!view) return;
     const epoch = `${view.epoch.n}/${view.epoch.leader}`;
     if (currentMode === 'leading') {
-      const other = this.reigns.get(epoch) ?? life;
-      this.reigns.set(epoch, other);
-      if (other !== life) this.problem(`epoch ${epoch} has two reigns`);
+      const other = this.terms.get(epoch) ?? life;
+      this.terms.set(epoch, other);
+      if (other !== life) this.problem(`epoch ${epoch} has two terms`);
       if (view.epoch.leader !== peer.id) this.problem(`${peer.id} leads in the epoch ${epoch}`);
     }
     for (const [role, { holder, epoch: term }] of Object.entries(view.roles)) {

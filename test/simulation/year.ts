@@ -16,7 +16,7 @@ import { DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, CONFIGMAPS, type ResourceRef 
 import type { KubeObject } from '../../src/api/object.js';
 import { rfc3339, rfc3339Micro } from '../../src/base/clock.js';
 import type { Client } from '../../src/client/client.js';
-import { recordOf } from '../../src/store/resting-record.js';
+import { recordOf } from '../../src/store/packed-record.js';
 import { WholeCluster } from '../../src/testing/sim-agent.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { wholeState } from './whole-cluster-checks.js';

@@ -19,7 +19,7 @@ import { keepFewTexts } from '../../store/object-text.js';
 import { Replica } from '../../store/replication/replica.js';
 import type { ComponentBase } from '../base.js';
 import type { AgentConfig } from '../config.js';
-import { Gate, Gatekeeper } from '../../cluster/peer-allowlist.js';
+import { PeerAllowlist, PeerAllowlistEnforcer } from '../../cluster/peer-allowlist.js';
 import { createKindPolicies } from '../../cluster/kind-policies.js';
 import { MachineAddress } from '../../host/machine-address.js';
 import { listenHostOf } from '../machine-names.js';
@@ -45,7 +45,7 @@ export async function runWitness(
   await makeDirectories(config.dataDir, 0o700);
   const address = await MachineAddress.find(base, config);
   const enrolment = await enrolWitness(base, config, [address.current]);
-  const gate = new Gate();
+  const gate = new PeerAllowlist();
   keepFewTexts();
   const mesh = createMesh(base, config, address, listenHostOf(config, address), enrolment, gate, {
     version: 'witness',
@@ -76,7 +76,7 @@ export async function runWitness(
     { ...base, transport, registered: () => replica.registry?.peers ?? [], resolve: () => Promise.resolve([]) },
     config.p2pPort,
   );
-  const gatekeeper = new Gatekeeper(base, gate, mesh, replica, removed);
+  const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, removed);
   const group = new ServiceGroup('witness', [address, ...mesh.services, replica, search, gatekeeper], log);
   const forget = address.onChange(() => mesh.announce());
   await group.start();

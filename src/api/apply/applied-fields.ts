@@ -4,7 +4,6 @@
  */
 import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';
 import {
-  isMap,
   itemElement,
   ItemError,
   resolved,
@@ -15,6 +14,7 @@ import {
   type SetType,
 } from './owned-type.js';
 import { elementText, fieldElement } from './path-element.js';
+import { isRecord } from '../../base/is-record.js';
 
 /** The configuration does not fit the schema. The message lists everything, as upstream words it. */
 export class TypedValueError extends Error {
@@ -36,7 +36,7 @@ interface Walk {
 function goValue(value: unknown): string {
   if (value === null) return '<nil>';
   if (Array.isArray(value)) return `[${value.map(goValue).join(' ')}]`;
-  if (!isMap(value)) return String(value as string | number | boolean);
+  if (!isRecord(value)) return String(value as string | number | boolean);
   const entries = Object.keys(value).toSorted();
   return `map[${entries.map((key) => `${key}:${goValue(value[key])}`).join(' ')}]`;
 }
@@ -44,7 +44,7 @@ function goValue(value: unknown): string {
 const goTypeName = (value: unknown): string =>
   Array.isArray(value)
     ? '[]interface {}'
-    : isMap(value)
+    : isRecord(value)
       ? 'map[string]interface {}'
       : typeof value === 'boolean'
         ? 'bool'
@@ -61,7 +61,7 @@ function leafProblem({ of }: LeafType, value: unknown): string | undefined {
     case 'list':
       return Array.isArray(value) ? undefined : `expected list, got &{${goValue(value)}}`;
     case 'map':
-      return isMap(value) ? undefined : `expected map, got &{${goValue(value)}}`;
+      return isRecord(value) ? undefined : `expected map, got &{${goValue(value)}}`;
     case 'int32':
     case 'int64':
     case 'number':
@@ -97,7 +97,7 @@ function below(type: OwnedType, value: unknown, path: string, walk: Walk): Field
     case 'struct':
     case 'map': {
       if (value === null) return undefined;
-      if (!isMap(value)) {
+      if (!isRecord(value)) {
         report(`expected map, got &{${goValue(value)}}`);
         return undefined;
       }
@@ -133,7 +133,7 @@ function belowMap(
     const element = field?.element ?? fieldElement(name);
     const child = below(field?.type ?? (type as { values: OwnedType }).values, value, `${path}.${name}`, walk);
     const declared = type.kind === 'struct' && type.declares(name);
-    const hollow = value === null || (isMap(value) && Object.keys(value).length === 0);
+    const hollow = value === null || (isRecord(value) && Object.keys(value).length === 0);
     const node = hollow || !declared ? itself(child) : child;
     if (node !== undefined) children[element] = node;
   }

@@ -6,7 +6,6 @@ import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';
 import { fieldElement } from './path-element.js';
 import {
   at,
-  isMap,
   itemElement,
   ItemError,
   resolved,
@@ -17,6 +16,7 @@ import {
   type SetType,
 } from './owned-type.js';
 import { sameJson } from '../../base/same-json.js';
+import { isRecord } from '../../base/is-record.js';
 
 export interface Comparison {
   /** Added or modified. */
@@ -60,7 +60,7 @@ function everything(type: OwnedType, value: unknown): FieldSet {
       return EMPTY_SET;
     case 'struct':
     case 'map':
-      return isMap(value) ? everyField(known, value) : EMPTY_SET;
+      return isRecord(value) ? everyField(known, value) : EMPTY_SET;
     case 'keyed':
     case 'set':
       return Array.isArray(value) ? everyItem(known, value) : EMPTY_SET;
@@ -122,7 +122,7 @@ function compareValues(type: OwnedType, before: unknown, after: unknown): Differ
   switch (known?.kind) {
     case undefined:
       // A map became something else, or the other way round.
-      return isMap(before)
+      return isRecord(before)
         ? { changed: EMPTY_SET, removed: childrenOf(everything(type, before)) }
         : { changed: nodeOf(true, childrenOf(everything(type, after))), removed: undefined };
     case 'struct':
@@ -137,7 +137,7 @@ function compareValues(type: OwnedType, before: unknown, after: unknown): Differ
 }
 
 function deducedFor(type: DeducedType, before: unknown, after: unknown) {
-  return isMap(before) === isMap(after) ? resolved(type, after) : undefined;
+  return isRecord(before) === isRecord(after) ? resolved(type, after) : undefined;
 }
 
 function childrenOf(node: FieldSet): FieldSet | undefined {
@@ -152,8 +152,8 @@ function compareMaps(
   one: unknown,
   two: unknown,
 ): Difference | undefined {
-  const before = isMap(one) ? one : NOTHING;
-  const after = isMap(two) ? two : NOTHING;
+  const before = isRecord(one) ? one : NOTHING;
+  const after = isRecord(two) ? two : NOTHING;
   let found: Collector | undefined;
   const compareField = (name: string) => {
     if (type.kind === 'map') {
@@ -195,7 +195,7 @@ function compareAligned(
   let found: Collector | undefined;
   for (let i = 0; i < after.length; i++) {
     const [mine, theirs] = [before[i], after[i]];
-    if (type.kind === 'set' || !isMap(mine) || !isMap(theirs)) {
+    if (type.kind === 'set' || !isRecord(mine) || !isRecord(theirs)) {
       if (mine !== theirs) return 'moved';
       continue;
     }

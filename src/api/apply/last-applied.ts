@@ -4,8 +4,9 @@
  */
 import type { KubeObject } from '../object.js';
 import { difference, EMPTY_SET, isEmptySet, type FieldSet } from './field-set.js';
-import { isMap, type OwnedType } from './owned-type.js';
+import { type OwnedType } from './owned-type.js';
 import { unchangedSince, type ManagerConflict } from './ownership.js';
+import { isRecord } from '../../base/is-record.js';
 
 export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 /** The field manager of `kubectl apply --server-side`. */
@@ -26,7 +27,7 @@ function ownedByClientSideApply(type: OwnedType, live: KubeObject, apiVersion: s
   } catch {
     return EMPTY_SET;
   }
-  return isMap(last) && last['apiVersion'] === apiVersion ? unchangedSince(type, last, live) : EMPTY_SET;
+  return isRecord(last) && last['apiVersion'] === apiVersion ? unchangedSince(type, last, live) : EMPTY_SET;
 }
 
 /** The conflicts that are left when those that stem from client-side apply are allowed. */
@@ -47,7 +48,7 @@ export function withoutClientSideApply(
 function goJson(value: unknown): string {
   const sorted = (inner: unknown): unknown => {
     if (Array.isArray(inner)) return inner.map(sorted);
-    if (!isMap(inner)) return inner;
+    if (!isRecord(inner)) return inner;
     return Object.fromEntries(
       Object.keys(inner)
         .toSorted()
@@ -65,7 +66,7 @@ export function withLastApplied<T extends KubeObject>(object: T, config: object)
   if (!annotationOf(object)) return object;
   const metadata = (config as { metadata?: unknown }).metadata;
   const stated = { ...(config as Record<string, unknown>) };
-  if (isMap(metadata) && isMap(metadata['annotations'])) {
+  if (isRecord(metadata) && isRecord(metadata['annotations'])) {
     const { [LAST_APPLIED]: _, ...annotations } = metadata['annotations'];
     stated['metadata'] = { ...metadata, annotations };
   }

@@ -3,7 +3,6 @@ import { hasElement, type FieldSet } from './field-set.js';
 import { fieldElement } from './path-element.js';
 import {
   at,
-  isMap,
   itemElement,
   ItemError,
   put,
@@ -13,17 +12,18 @@ import {
   type OwnedType,
   type SetType,
 } from './owned-type.js';
+import { isRecord } from '../../base/is-record.js';
 
 /** The live value with the configuration's on top. Undefined: neither has one. */
 export function mergeValues(type: OwnedType, live: unknown, config: unknown): unknown {
   if (config === undefined) return live;
   if (live === undefined || live === null) return config;
-  const known = type.kind === 'deduced' && isMap(live) !== isMap(config) ? undefined : resolved(type, config);
+  const known = type.kind === 'deduced' && isRecord(live) !== isRecord(config) ? undefined : resolved(type, config);
   switch (known?.kind) {
     case 'struct':
     case 'map':
       if (config === null) return Object.keys(live).length === 0 ? config : live;
-      return isMap(live) && isMap(config) ? mergeMaps(known, live, config) : config;
+      return isRecord(live) && isRecord(config) ? mergeMaps(known, live, config) : config;
     case 'keyed':
     case 'set':
       if (config === null) return Array.isArray(live) && live.length === 0 ? config : live;
@@ -101,7 +101,7 @@ export type Remains = 'null' | 'nothing';
 export function removePaths(type: OwnedType, value: unknown, set: FieldSet, remains: Remains): unknown {
   const known = resolved(type, value);
   if (known.kind === 'struct' || known.kind === 'map') {
-    if (!isMap(value) || Object.keys(value).length === 0) return value;
+    if (!isRecord(value) || Object.keys(value).length === 0) return value;
     return removeFields(known, value, set, remains);
   }
   if (known.kind === 'leaf' || !Array.isArray(value) || value.length === 0) return value;

@@ -4,6 +4,7 @@
  */
 import type { AnyNode, FieldNode, ListNode, ObjectNode, ScalarType, SchemaNode } from '../schema/schema.js';
 import { fieldElement, keyPrefixes, valueElement } from './path-element.js';
+import { isRecord } from '../../base/is-record.js';
 
 /** Owned as one value. `of` is what may stand there. */
 export interface LeafType {
@@ -150,9 +151,6 @@ function compileNode(node: SchemaNode): OwnedType {
 
 export type JsonMap = Readonly<Record<string, unknown>>;
 
-export const isMap = (value: unknown): value is JsonMap =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 /** What a JSON map holds under a name: never what objects inherit. */
 export function at(map: JsonMap, name: string): unknown {
   const value = name === '__proto__' && !Object.hasOwn(map, name) ? undefined : map[name];
@@ -167,7 +165,7 @@ export function put(map: Record<string, unknown>, name: string, value: unknown):
 
 /** A deduced type resolved by the value (or values) that stand there. */
 export const resolved = (type: OwnedType, value: unknown): Exclude<OwnedType, DeducedType> =>
-  type.kind !== 'deduced' ? type : isMap(value) ? DEDUCED_MAP : ANY_LEAF;
+  type.kind !== 'deduced' ? type : isRecord(value) ? DEDUCED_MAP : ANY_LEAF;
 
 /** An item that cannot be told from others: why. */
 export class ItemError extends Error {}
@@ -180,7 +178,7 @@ export function itemElement(type: KeyedListType | SetType, item: unknown): strin
     throw new ItemError(`not supported: associative list with ${what} as elements`);
   }
   if (item === null) throw new ItemError('associative list with keys may not have a null element');
-  if (!isMap(item)) throw new ItemError('associative list with keys may not have non-map elements');
+  if (!isRecord(item)) throw new ItemError('associative list with keys may not have non-map elements');
   let element = '';
   for (let i = 0; i < type.keys.length; i++) {
     const key = type.keys[i] as string;

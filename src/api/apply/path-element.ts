@@ -1,5 +1,6 @@
 /** Path elements of a {@link FieldSet}: made from values, read from untrusted FieldsV1, shown in error texts. */
 import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';
+import { isRecord } from '../../base/is-record.js';
 
 export const fieldElement = (name: string): string => `f:${name}`;
 export const valueElement = (value: unknown): string => `v:${JSON.stringify(value)}`;
@@ -12,9 +13,6 @@ const MAX_DEPTH = 200;
 
 /** FieldsV1 that is not what it should be; the message is upstream's. */
 export class FieldsV1Error extends Error {}
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** The canonical form of an element; undefined for kinds that later versions may bring, which are passed over. */
 function canonicalElement(text: string): string | undefined {

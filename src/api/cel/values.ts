@@ -3,6 +3,7 @@
  * JSON objects are wrapped, not copied: a field is converted when it is read.
  */
 import { DYN, type CelType, type ListType, type ObjectType } from './types.js';
+import { isRecord } from '../../base/is-record.js';
 
 export type Value = unknown;
 
@@ -149,8 +150,6 @@ export function mapKey(key: Value): string | undefined {
   if (typeof key === 'number') return Number.isInteger(key) ? `n${BigInt(key)}` : `n${key}`;
   return key instanceof CelUint ? `n${key.value}` : undefined;
 }
-
-const isRecord = (raw: unknown): raw is Record<string, unknown> => typeof raw === 'object' && raw !== null;
 
 /** JSON without a schema: whole numbers are ints, as upstream's unstructured objects. */
 export function fromAnyJson(raw: unknown): Value {

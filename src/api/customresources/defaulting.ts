@@ -3,10 +3,9 @@
  * changed, and is returned itself when nothing is missing.
  */
 import type { Structural } from './structural.js';
+import { isRecord } from '../../base/is-record.js';
 
 type Record_ = Record<string, unknown>;
-const isRecord = (value: unknown): value is Record_ =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** The value with the defaults of everything below it; its own default is the business of who holds it. */
 export function defaulted<T>(value: T, schema: Structural): T {

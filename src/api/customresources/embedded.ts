@@ -5,9 +5,7 @@ import { validateAnnotations, validateLabels } from '../validation/metadata.js';
 import { dns1123Subdomain } from '../names.js';
 import { joined } from './pruning.js';
 import type { Structural } from './structural.js';
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
+import { isRecord } from '../../base/is-record.js';
 
 type Visit = (object: Record<string, unknown>, path: string) => Record<string, unknown>;
 

@@ -2,6 +2,8 @@
  * Kubernetes' JSONPath, as printer columns, scale paths and selectable fields use it: `.spec.replicas`, `['a.b']`, `a\.b`, `[0]`,
  * `[1:3]`, `[*]`, `[?(@.type=="Ready")]`, `..name`. Fields are named, never computed.
  */
+import { isRecord } from '../../base/is-record.js';
+
 type Step =
   | { readonly kind: 'field'; readonly name: string }
   | { readonly kind: 'index'; readonly index: number }
@@ -18,9 +20,6 @@ type Step =
 type Operand = { readonly path: JsonPath } | { readonly value: unknown };
 
 export class JsonPathError extends Error {}
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Steps that one path may have. */
 const MAX_STEPS = 100;

@@ -3,9 +3,7 @@ import { internalError } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import type { CustomResourceSubresourceScale } from '../types/apiextensions-v1.js';
 import type { Scale } from '../types/autoscaling-v1.js';
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
+import { isRecord } from '../../base/is-record.js';
 
 /** `.spec.replicas` -> `[spec, replicas]`. The definition's validation allows nothing but plain fields. */
 export const fieldsOf = (path: string): string[] => path.replace(/^\./, '').split('.');

@@ -1,9 +1,8 @@
 /** What the keywords of a schema hold. */
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
 import type { FieldErrors } from '../validation/field-errors.js';
+import { isRecord } from '../../base/is-record.js';
 
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const isStrings = (value: unknown) => Array.isArray(value) && value.every((item) => typeof item === 'string');
 const isSchemas = (value: unknown) => Array.isArray(value) && value.every(isRecord);
 const isSchemaMap = (value: unknown) => isRecord(value) && Object.values(value).every(isRecord);

@@ -1,8 +1,6 @@
 /** Ways through the schemas of a definition as they are written, before anything is known of them. */
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
-
-export const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
+import { isRecord } from '../../base/is-record.js';
 
 /** Items and further properties may be several things; undefined for what is no schema. */
 export const asSchema = (value: unknown) => (isRecord(value) ? (value as JSONSchemaProps) : undefined);

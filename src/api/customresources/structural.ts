@@ -4,9 +4,7 @@
  * the definition's own validation reports.
  */
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
+import { isRecord } from '../../base/is-record.js';
 
 const nodes = new WeakMap<object, Structural>();
 

@@ -4,9 +4,7 @@ import { goValue } from './go-values.js';
 import { joined } from './pruning.js';
 import type { Structural } from './structural.js';
 import { ABSENT, keyOfItem, oldField, oldItems, unchanged } from './value-validation.js';
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
+import { isRecord } from '../../base/is-record.js';
 
 /** One error for each repetition. Unchanged parts are not judged again. */
 export function validateUniqueLists(value: unknown, schema: Structural, old: unknown = ABSENT): FieldError[] {

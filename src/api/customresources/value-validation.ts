@@ -10,6 +10,7 @@ import { violatesFormat } from './formats.js';
 import { goNumber, goValue } from './go-values.js';
 import { joined } from './pruning.js';
 import { structuralOf, type Structural } from './structural.js';
+import { isRecord } from '../../base/is-record.js';
 
 /** The place of an old value that does not exist. */
 export const ABSENT = Symbol('absent');
@@ -17,9 +18,6 @@ type Old = unknown;
 
 /** Problems of one object that are reported; more help nobody. */
 const MAX_ERRORS = 100;
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** What a composite says has no field of its own. */
 const NOWHERE = '<nil>';

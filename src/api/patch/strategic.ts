@@ -5,6 +5,7 @@
  */
 import { badRequest } from '../errors.js';
 import type { FieldNode, SchemaNode } from '../schema/schema.js';
+import { isRecord } from '../../base/is-record.js';
 
 const DIRECTIVE = '$patch';
 const RETAIN_KEYS = '$retainKeys';
@@ -13,9 +14,6 @@ const DELETE_PRIMITIVES = '$deleteFromPrimitiveList/';
 const MAX_DEPTH = 200;
 
 type Fields = Record<string, unknown>;
-
-const isObject = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 const isDirective = (key: string) =>
   key === DIRECTIVE || key === RETAIN_KEYS || key.startsWith(ELEMENT_ORDER) || key.startsWith(DELETE_PRIMITIVES);
@@ -39,10 +37,10 @@ function fresh(value: unknown, depth = 0): unknown {
   if (depth > MAX_DEPTH) throw badRequest('the patch is nested too deeply');
   if (Array.isArray(value)) {
     return value
-      .filter((item) => !(isObject(item) && (item[DIRECTIVE] === 'delete' || onlyReplaces(item))))
+      .filter((item) => !(isRecord(item) && (item[DIRECTIVE] === 'delete' || onlyReplaces(item))))
       .map((item) => fresh(item, depth + 1));
   }
-  if (!isObject(value)) return value;
+  if (!isRecord(value)) return value;
   const out: Fields = {};
   for (const [key, item] of Object.entries(value)) {
     if (item === null || isDirective(key) || key === '__proto__') continue;
@@ -92,7 +90,7 @@ function mergeFields(original: Fields, patch: Fields, node: SchemaNode | undefin
 
 function mergeValue(original: unknown, patch: unknown, target: Target, depth: number): unknown {
   const strategies = target.field?.patchStrategies ?? [];
-  if (isObject(original) && isObject(patch)) {
+  if (isRecord(original) && isRecord(patch)) {
     return strategies.includes('replace') ? fresh(patch) : mergeFields(original, patch, target.node, depth);
   }
   if (Array.isArray(original) && Array.isArray(patch) && strategies.includes('merge')) {
@@ -123,7 +121,7 @@ function deletePrimitives(result: Fields, name: string, list: unknown): void {
 }
 
 function mergeKeyValue(item: unknown, mergeKey: string): unknown {
-  if (!isObject(item) || !Object.hasOwn(item, mergeKey)) {
+  if (!isRecord(item) || !Object.hasOwn(item, mergeKey)) {
     throw badRequest(`map: ${JSON.stringify(item)} does not contain declared merge key: ${mergeKey}`);
   }
   return item[mergeKey];
@@ -137,29 +135,29 @@ function mergeList(original: unknown[], patch: unknown[], target: Target, depth:
   }
   let rest = patch;
   let merged: unknown[] = [...original];
-  const replaces = patch.some((item) => isObject(item) && item[DIRECTIVE] === 'replace');
-  if (replaces) return fresh(patch.filter((item) => !(isObject(item) && item[DIRECTIVE] === 'replace'))) as unknown[];
+  const replaces = patch.some((item) => isRecord(item) && item[DIRECTIVE] === 'replace');
+  if (replaces) return fresh(patch.filter((item) => !(isRecord(item) && item[DIRECTIVE] === 'replace'))) as unknown[];
   rest = patch.filter((item) => {
-    if (!isObject(item) || !Object.hasOwn(item, DIRECTIVE)) return true;
+    if (!isRecord(item) || !Object.hasOwn(item, DIRECTIVE)) return true;
     if (item[DIRECTIVE] === 'merge') return true;
     if (item[DIRECTIVE] !== 'delete') throw badDirective(item[DIRECTIVE], item);
     const key = mergeKeyValue(item, mergeKey);
-    merged = merged.filter((present) => !(isObject(present) && present[mergeKey] === key));
+    merged = merged.filter((present) => !(isRecord(present) && present[mergeKey] === key));
     return false;
   });
   const items = target.node?.kind === 'list' ? target.node.items : undefined;
   for (const item of rest) {
     const key = mergeKeyValue(item, mergeKey);
-    const at = merged.findIndex((present) => isObject(present) && present[mergeKey] === key);
+    const at = merged.findIndex((present) => isRecord(present) && present[mergeKey] === key);
     const present = merged[at];
-    if (isObject(present)) merged[at] = mergeFields(present, item as Fields, items, depth + 1);
+    if (isRecord(present)) merged[at] = mergeFields(present, item as Fields, items, depth + 1);
     else merged.push(fresh(item));
   }
   return ordered(merged, rest, original, mergeKey);
 }
 
 const identity = (item: unknown, mergeKey: string | undefined): unknown =>
-  mergeKey !== undefined && isObject(item) ? item[mergeKey] : item;
+  mergeKey !== undefined && isRecord(item) ? item[mergeKey] : item;
 
 /**
  * Puts the items in order: those the patch names follow its order, the others keep the server's; the two are merged by
@@ -209,7 +207,7 @@ function setElementOrder(
   if (Array.isArray(list)) {
     const known = new Set(order.map((item) => identity(item, mergeKey)));
     const stray = list.some(
-      (item) => !(isObject(item) && Object.hasOwn(item, DIRECTIVE)) && !known.has(identity(item, mergeKey)),
+      (item) => !(isRecord(item) && Object.hasOwn(item, DIRECTIVE)) && !known.has(identity(item, mergeKey)),
     );
     if (stray) {
       throw badRequest(
@@ -233,6 +231,6 @@ export function applyStrategicMergePatch<T extends object>(
   current: T,
   patch: unknown,
 ): T {
-  if (!isObject(patch)) throw badRequest('error decoding patch: json: cannot unmarshal non-object into Go value');
+  if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal non-object into Go value');
   return mergeFields(current as Fields, patch, info.schema, 0) as T;
 }

@@ -5,6 +5,7 @@
 import { badRequest } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
+import { isRecord } from '../../base/is-record.js';
 
 export interface FieldMatcher {
   matches(object: KubeObject): boolean;
@@ -17,8 +18,6 @@ export interface FieldMatcher {
 }
 
 type Getter = (object: KubeObject) => string;
-
-const isRecord = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
 
 function textAt(object: unknown, path: readonly string[]): string {
   let value = object;

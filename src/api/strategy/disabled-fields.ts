@@ -5,6 +5,7 @@
 import type { KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
 import type { PodSpec } from '../types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
 
 type Fields = Record<string, unknown>;
 
@@ -64,9 +65,7 @@ const POD_SPECS: Readonly<Record<string, readonly string[]>> = {
 
 const CONTAINERS = ['containers', 'initContainers', 'ephemeralContainers'] as const;
 
-const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-const below = (value: unknown, name: string): unknown => (isFields(value) ? value[name] : undefined);
+const below = (value: unknown, name: string): unknown => (isRecord(value) ? value[name] : undefined);
 
 interface Steps {
   readonly through: readonly { readonly names: readonly string[]; readonly isList: boolean }[];
@@ -105,7 +104,7 @@ function holders(root: unknown, path: Path): readonly (readonly [Fields, string]
     if (next.length === 0) return [];
     level = next;
   }
-  return level.filter((holder): holder is Fields => isFields(holder) && last in holder).map((holder) => [holder, last]);
+  return level.filter((holder): holder is Fields => isRecord(holder) && last in holder).map((holder) => [holder, last]);
 }
 
 const isSet = (value: unknown) => value !== undefined && !(Array.isArray(value) && value.length === 0);

@@ -1,5 +1,6 @@
 /** What differs between two versions of a spec, for the texts of refused updates. */
 import { semanticEqual } from '../strategy/equality.js';
+import { isRecord } from '../../base/is-record.js';
 
 /** The fields that differ, as deep as they can be named: the old value on a line, then the new one, where there is one. */
 export function lineDifference(now: object, before: object): string {
@@ -22,6 +23,3 @@ function* differences(path: string, now: unknown, before: unknown): Generator<st
 
 const areRecords = (value: unknown): value is Record<string, unknown>[] =>
   Array.isArray(value) && value.every(isRecord);
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -7,12 +7,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { FieldNode, SchemaNode } from '../../api/schema/schema.js';
+import { isRecord } from '../../base/is-record.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 type Patch = Record<string, unknown>;
-
-const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** `lastApplied` is undefined for an object that was never applied. An empty patch: nothing to do. */
 export function threeWayMerge(
@@ -64,12 +62,12 @@ function targetOf(node: SchemaNode | undefined, key: string): Target {
 
 function mergeField(patch: Patch, key: string, { last, wanted, live }: Sides, { node, field }: Target): void {
   const strategies = field?.patchStrategies ?? [];
-  if (isFields(wanted) && isFields(live)) {
+  if (isRecord(wanted) && isRecord(live)) {
     if (strategies.includes('replace')) {
       if (!isDeepStrictEqual(wanted, live)) patch[key] = { $patch: 'replace', ...wanted };
       return;
     }
-    const below = mergeFields(isFields(last) ? last : {}, wanted, live, node);
+    const below = mergeFields(isRecord(last) ? last : {}, wanted, live, node);
     if (Object.keys(below).length > 0) patch[key] = retaining(below, wanted, strategies);
     return;
   }
@@ -106,7 +104,7 @@ function mergePrimitives(patch: Patch, key: string, { last, wanted, live }: List
 function indexed(list: readonly unknown[], mergeKey: string): Map<unknown, Fields> | undefined {
   const items = new Map<unknown, Fields>();
   for (const item of list) {
-    if (!isFields(item) || item[mergeKey] === undefined || items.has(item[mergeKey])) return undefined;
+    if (!isRecord(item) || item[mergeKey] === undefined || items.has(item[mergeKey])) return undefined;
     items.set(item[mergeKey], item);
   }
   return items;
@@ -160,6 +158,6 @@ function covers(live: unknown, wanted: unknown): boolean {
   if (Array.isArray(wanted)) {
     return Array.isArray(live) && live.length === wanted.length && wanted.every((item, i) => covers(live[i], item));
   }
-  if (!isFields(wanted)) return isDeepStrictEqual(live, wanted);
-  return isFields(live) && Object.entries(wanted).every(([key, item]) => covers(live[key], item));
+  if (!isRecord(wanted)) return isDeepStrictEqual(live, wanted);
+  return isRecord(live) && Object.entries(wanted).every(([key, item]) => covers(live[key], item));
 }

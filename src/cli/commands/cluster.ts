@@ -22,6 +22,8 @@ import {
   withoutContext,
 } from '../kubeconfig-file.js';
 import { progress } from '../service.js';
+import { isReady } from '../../api/readiness.js';
+import type { Node } from '../../api/types/core-v1.js';
 
 interface Flags {
   readonly name?: string;
@@ -172,11 +174,7 @@ const newToken = async ({ connection }: HttpClient): Promise<string | undefined>
 
 async function readyNodes(client: HttpClient): Promise<number> {
   const { items } = await client.list(NODES).catch(() => ({ items: [] as readonly KubeObject[] }));
-  const isReady = ({ status }: KubeObject & { status?: unknown }) =>
-    (status as { conditions?: readonly { type: string; status: string }[] } | undefined)?.conditions?.some(
-      ({ type, status: state }) => type === 'Ready' && state === 'True',
-    ) === true;
-  return items.filter(isReady).length;
+  return items.filter((node) => isReady(node as Node)).length;
 }
 
 /** Labels of the file, kind's own, and the taint that keeps pods off control planes where there are workers. */

@@ -21,7 +21,7 @@ import { NO_OPINION, type Authorizer } from '../../security/authz/authorizer.js'
 import { createClusterAuthorization } from '../../security/authz/cluster-authorizer.js';
 import { FrontProxy } from '../../security/ca/front-proxy.js';
 import { createServiceAccounts, type ServiceAccounts } from '../../security/serviceaccounts/service-accounts.js';
-import { StoreFollower, type FollowedResource } from '../../store/follower.js';
+import { ResourceObserver, type ObservedResource } from '../../store/resource-observer.js';
 import { revokedPeerKey } from '../../store/replication/revoked-peer.js';
 import type { ObjectStore, WriteExecutor } from '../../store/object-store.js';
 import { Aggregation } from './aggregation/aggregation.js';
@@ -44,7 +44,7 @@ export interface WritePipeline {
   reset(): void;
   /** For rehearsals of writes, which must not touch what the sequencer's plugins remember. */
   readonly rehearsal: AdmissionChain;
-  readonly followed: readonly FollowedResource[];
+  readonly followed: readonly ObservedResource[];
   /** Who decides what the expressions of admission policies ask; nothing is allowed before. */
   useAuthorizer(authorizer: Authorizer): void;
 }
@@ -72,7 +72,7 @@ export function createWritePipeline(
 }
 
 /** Tells an allocator of Services that other sequencers wrote, so that it need not list them for every allocation. */
-const servicesFor = (allocation: ServiceAllocation): FollowedResource => ({
+const servicesFor = (allocation: ServiceAllocation): ObservedResource => ({
   group: '',
   resource: 'services',
   reset: () => allocation.observe(undefined),
@@ -186,7 +186,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
       'apiserver-followers',
       [
         createKindFollower(store, registry, log),
-        new StoreFollower('apiserver-indexes', store, indexes, log),
+        new ResourceObserver('apiserver-indexes', store, indexes, log),
         webhooks.client,
         aggregation,
       ],

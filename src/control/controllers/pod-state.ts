@@ -2,6 +2,7 @@
 import { remainingMs } from '../../base/clock.js';
 import type { DeepReadonly } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
+import { readyCondition } from '../../api/readiness.js';
 
 type ReadonlyPod = DeepReadonly<Pod>;
 
@@ -16,12 +17,12 @@ export function isPodTerminated({ status }: { readonly status?: ReadonlyPod['sta
 }
 
 export function isPodReady(pod: ReadonlyPod): boolean {
-  return readyConditionOf(pod)?.status === 'True';
+  return readyCondition(pod)?.status === 'True';
 }
 
 /** When the pod became ready, in milliseconds since the epoch; undefined when it is not ready. */
 export function readySinceMs(pod: ReadonlyPod): number | undefined {
-  const condition = readyConditionOf(pod);
+  const condition = readyCondition(pod);
   if (condition?.status !== 'True') return undefined;
   return condition.lastTransitionTime ? Date.parse(condition.lastTransitionTime) : 0;
 }
@@ -36,8 +37,4 @@ export function availableInMs(pod: ReadonlyPod, minReadySeconds: number, nowMs: 
 /** How often the containers of the pod were restarted; of one container the most. */
 export function maxRestarts({ status }: ReadonlyPod): number {
   return Math.max(0, ...(status?.containerStatuses ?? []).map(({ restartCount }) => restartCount));
-}
-
-function readyConditionOf({ status }: ReadonlyPod) {
-  return status?.conditions?.find(({ type }) => type === 'Ready');
 }

@@ -6,7 +6,7 @@
  * the yamux specification suggests. The bytes on the wire are those of the protocols; peers without this understand them.
  */
 import type { ConnectionEncrypter, SecuredConnection, Stream } from '@libp2p/interface';
-import { receiveDirectly, sendDirectly, type ByteList } from './short-ways.js';
+import { receiveDirectly, sendDirectly, type ByteList } from './stream-fast-path.js';
 
 interface SendResult {
   readonly sentBytes: number;

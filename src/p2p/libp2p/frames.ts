@@ -3,7 +3,7 @@
  * slices, and only while it takes them, so that the streams of other channels get their turn in between.
  */
 import type { Stream } from '@libp2p/interface';
-import { passingRoom } from '../../base/buffer-pool.js';
+import { pooledBuffer } from '../../base/buffer-pool.js';
 
 const HEADER_BYTES = 4;
 /** How much is handed to the stream at a time. */
@@ -126,7 +126,7 @@ function nextSlice(queue: Uint8Array[]): { bytes: Uint8Array; left: number } {
     total += HEADER_BYTES + message.length;
     count++;
   }
-  const bytes = passingRoom(total);
+  const bytes = pooledBuffer(total);
   const view = new DataView(bytes.buffer, bytes.byteOffset, total);
   let at = 0;
   for (const message of queue.splice(0, count)) {

@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import type { PeerInfo } from '../transport.js';
 import { announceHalfWindows } from './batched-sends.js';
 import { frame, FrameReader, FrameWriter } from './frames.js';
-import { receiveDirectly } from './short-ways.js';
+import { receiveDirectly } from './stream-fast-path.js';
 
 export const CHANNEL_PROTOCOL = '/skein/channel/1';
 const MAX_CHANNEL_NAME_BYTES = 256;

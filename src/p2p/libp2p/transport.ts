@@ -14,14 +14,14 @@ import type { Random } from '../../base/random.js';
 import type { PeerId, PeerInfo, Transport, TransportEvents } from '../transport.js';
 import { formatHostPort, hostPortOf, tcpMultiaddr, parseHostPort, type HostPort } from './address.js';
 import { noAddressBook, type AddressBook, type Admission } from './admission.js';
-import { BookKeeper } from './book-keeper.js';
+import { AddressBookWriter } from './address-book-writer.js';
 import { Dialer } from './dialer.js';
 import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
 import { peerIdOf, type MeshSecret } from './identity.js';
-import { LinkSearch } from './link-search.js';
+import { MdnsDiscovery } from './mdns-discovery.js';
 import { CHANNEL_PROTOCOL, Link, readChannel } from './link.js';
 import { createNode, type Node } from './node.js';
-import { abortConnection, HELLO_PROTOCOL, Reception } from './reception.js';
+import { abortConnection, HELLO_PROTOCOL, Handshake } from './handshake.js';
 import type { Refusal } from './refusals.js';
 import { probeTcp } from './tcp-probe.js';
 
@@ -78,10 +78,10 @@ export class Libp2pTransport implements Transport {
   private readonly channels = new Map<string, (from: PeerId, message: Uint8Array) => void>();
   private readonly dialer: Dialer;
   private readonly gossip: Gossip;
-  private readonly reception: Reception;
-  private readonly linkSearch: LinkSearch;
+  private readonly reception: Handshake;
+  private readonly linkSearch: MdnsDiscovery;
   private readonly peersGauge;
-  private readonly book: BookKeeper;
+  private readonly book: AddressBookWriter;
 
   constructor(
     private readonly deps: Libp2pTransportDeps,
@@ -89,13 +89,13 @@ export class Libp2pTransport implements Transport {
   ) {
     this.id = peerIdOf(options.privateKey);
     const { admission, helloTimeoutMs = 5000 } = options;
-    this.reception = new Reception(
+    this.reception = new Handshake(
       deps,
       { admission, helloTimeoutMs },
       () => this.self,
       (connection, peer) => this.admit(connection, peer),
     );
-    this.linkSearch = new LinkSearch({
+    this.linkSearch = new MdnsDiscovery({
       clusterSecret: options.clusterSecret,
       logger: () => (this.node as Node).logger,
       self: () => this.self,
@@ -110,7 +110,7 @@ export class Libp2pTransport implements Transport {
       (id, addresses) => this.dial(id, addresses),
       () => this.book.changed(),
     );
-    this.book = new BookKeeper(deps, options.book ?? noAddressBook, () => this.dialer.entries());
+    this.book = new AddressBookWriter(deps, options.book ?? noAddressBook, () => this.dialer.entries());
     this.gossip = new Gossip(
       this.id,
       deps.random,

@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto';
 import { seal, unseal, type Epoch } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
-import { encodeHeld, type HeldRecord } from '../resting-record.js';
+import { encodeHeld, type HeldRecord } from '../packed-record.js';
 
 const MAGIC = Buffer.from('skein backup 1\n');
 const FOREIGN_VERSION = /^skein backup (\d+)\n/;

@@ -8,7 +8,7 @@ import type { Disk } from '../disk.js';
 import type { Epoch } from '../log-entry.js';
 import { parseKey, type Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
-import { isLive, type HeldRecord } from '../resting-record.js';
+import { isLive, type HeldRecord } from '../packed-record.js';
 import { REGISTRY_OBJECT } from '../replication/peer-registry.js';
 import { ReplicaStorage } from '../replication/storage.js';
 

@@ -7,6 +7,7 @@
  * same stamps, whatever the document holds (`field-tree.ts`), and the later one is seen in both. It may say no where that would be so too.
  */
 import { sameShape, toShape, type Layout, type Shaped } from './shape.js';
+import { isRecord } from '../../base/is-record.js';
 
 /** Of three states that follow each other, laid out: whether nothing of the second write is left after the third. */
 function isCovered(before: Shaped | undefined, between: Shaped | undefined, after: Shaped | undefined): boolean {
@@ -32,7 +33,7 @@ const isEmpty = (shaped: Shaped | undefined): boolean =>
  */
 export function isOverwritten(before: unknown, between: unknown, after: unknown, layout: Layout): boolean {
   if (before === between) return true;
-  if (layout.kind === 'map' && isMap(before) && isMap(between) && isMap(after)) {
+  if (layout.kind === 'map' && isRecord(before) && isRecord(between) && isRecord(after)) {
     return everyKey(before, between, (key) =>
       isOverwritten(own(before, key), own(between, key), own(after, key), layout.fields.get(key) ?? layout.other),
     );
@@ -40,9 +41,6 @@ export function isOverwritten(before: unknown, between: unknown, after: unknown,
   const shaped = (value: unknown) => (value === undefined ? undefined : toShape(value, layout));
   return isCovered(shaped(before), shaped(between), shaped(after));
 }
-
-const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 const own = <T>(map: Readonly<Record<string, T>>, key: string): T | undefined =>
   Object.hasOwn(map, key) ? map[key] : undefined;

@@ -5,6 +5,7 @@
  *
  * `toShape` and `fromShape` are inverse for every value; pure.
  */
+import { isRecord } from '../../base/is-record.js';
 
 /** What of an OpenAPI schema matters here. */
 export interface SchemaNode {
@@ -86,15 +87,12 @@ const PROTO = '\u0000proto';
 const escaped = (key: string) => (key === '__proto__' ? PROTO : key);
 export const unescaped = (key: string) => (key === PROTO ? '__proto__' : key);
 
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 export function toShape(value: unknown, layout: Layout): Shaped {
   switch (layout.kind) {
     case 'leaf':
       return JSON.stringify(value);
     case 'map': {
-      if (!isObject(value)) return JSON.stringify(value);
+      if (!isRecord(value)) return JSON.stringify(value);
       const fields = Object.entries(value).filter(([, field]) => field !== undefined);
       return Object.fromEntries(
         fields.map(([key, field]) => [escaped(key), toShape(field, layout.fields.get(key) ?? layout.other)]),
@@ -108,7 +106,7 @@ export function toShape(value: unknown, layout: Layout): Shaped {
 }
 
 function keyOfItem(item: unknown, keys: readonly string[]): string | undefined {
-  return isObject(item) ? JSON.stringify(keys.map((key) => item[key] ?? null)) : undefined;
+  return isRecord(item) ? JSON.stringify(keys.map((key) => item[key] ?? null)) : undefined;
 }
 
 function listToShape(value: unknown, keyOf: (item: unknown) => string | undefined, item: Layout): Shaped {

@@ -36,10 +36,10 @@ export class WriteBuffer {
   endsWith(batchBytes: number, nowMs: number): boolean {
     const shareBytes = Math.min(this.limitBytes, RESTING_BYTES);
     this.share ??= { atMs: nowMs, bytes: 0 };
-    const isResting = nowMs - this.share.atMs > RESTING_MS;
+    const isPacked = nowMs - this.share.atMs > RESTING_MS;
     this.bytes += batchBytes;
     if (this.bytes - this.share.bytes >= shareBytes) this.share = { atMs: nowMs, bytes: this.bytes };
-    return this.bytes >= (isResting ? shareBytes : this.limitBytes);
+    return this.bytes >= (isPacked ? shareBytes : this.limitBytes);
   }
 
   /** The next batch is the first of another. */

@@ -72,7 +72,7 @@ const keptOf = ({ metadata, mergedAtMs, bytes }: MergeConflict): Kept => ({
 });
 
 /**
- * The sequencer's hand in the list, for one reign. It knows what the list holds, so that a merge of thousands of objects does
+ * The sequencer's hand in the list, for one term. It knows what the list holds, so that a merge of thousands of objects does
  * not go through all of it for each few of them; whatever else puts records there has to {@link add} them.
  */
 export class ConflictLog {

@@ -6,7 +6,7 @@
  * promised, and the promise is on disk before it is given.
  */
 import { compareEpochs, sameEpoch, type Epoch, type Position } from '../log-entry.js';
-import type { Allegiance } from './allegiance.js';
+import type { ElectionState } from './election-state.js';
 import { Candidacy } from './candidacy.js';
 import type { ReplicaContext } from './context.js';
 import type { Message } from './messages.js';
@@ -17,7 +17,7 @@ import { compareComponents, componentOf, nextEpoch, successionOrder, type Compon
 const STUBBORN_RETRIES = 10;
 const STUBBORN_MS = 20;
 
-/** A candidacy that succeeded: begin the reign. `takesIn`: over another group's peers as well. */
+/** A candidacy that succeeded: begin the term. `takesIn`: over another group's peers as well. */
 export type Lead = (epoch: Epoch, heads: ReadonlyMap<string, Position>, takesIn: boolean) => void;
 
 export class Election {
@@ -27,7 +27,7 @@ export class Election {
 
   constructor(
     private readonly context: ReplicaContext,
-    private readonly allegiance: Allegiance,
+    private readonly electionState: ElectionState,
     private readonly lead: Lead,
   ) {}
 
@@ -37,49 +37,49 @@ export class Election {
 
   /** Without a sequencer: stands when it is this peer's turn. */
   consider(): void {
-    const { allegiance, context } = this;
+    const { electionState, context } = this;
     const { options, state, storage, self } = context;
     if (context.isWitness(self)) return;
     const now = context.clock.monotonicMs();
-    if (!allegiance.mayFound && state.head.revision === 0) return;
-    if (now < allegiance.standFromMs) return;
+    if (!electionState.mayFound && state.head.revision === 0) return;
+    if (now < electionState.standFromMs) return;
     const alive = context.alive();
-    const waited = now - allegiance.idleSinceMs;
-    const led = [...allegiance.peerStates.values()].some(
+    const waited = now - electionState.idleSinceMs;
+    const led = [...electionState.peerStates.values()].some(
       ({ size, leader }) => size > 0 && leader !== self && alive.includes(leader),
     );
     // Somebody leads already: it will take us in.
     if (led && waited < options.inviteMs) return;
     const complete = storage.current.peers.every((peer) => alive.includes(peer));
-    if (!complete && !allegiance.hadView && now - this.startedMs < options.bootGraceMs) return;
+    if (!complete && !electionState.hadView && now - this.startedMs < options.bootGraceMs) return;
     const order = successionOrder(
       alive.filter((peer) => !context.isWitness(peer)),
-      (peer) => (peer === self ? state.head : allegiance.peerStates.get(peer)?.head),
+      (peer) => (peer === self ? state.head : electionState.peerStates.get(peer)?.head),
     );
     if (waited >= order.indexOf(self) * options.successionMs) this.stand(null);
   }
 
   /**
-   * Asks all living peers to follow a new epoch of this peer. Whoever waits for an answer asks the next reign. A peer that knows
+   * Asks all living peers to follow a new epoch of this peer. Whoever waits for an answer asks the next term. A peer that knows
    * that it was removed does not: alone, it would acknowledge what nobody will ever take from it.
    */
   stand(component: Component | null): void {
-    const { allegiance, context } = this;
+    const { electionState, context } = this;
     if (context.isWitness(context.self) || isRevoked(context.state.table, context.self)) return;
-    allegiance.enter('candidate');
-    const epoch = nextEpoch(context.self, allegiance.promised, allegiance.highestSeen);
+    electionState.enter('candidate');
+    const epoch = nextEpoch(context.self, electionState.promised, electionState.highestSeen);
     const asked = context.alive().filter((peer) => peer !== context.self);
     const cancel = context.clock.timer(context.options.gatherMs, () => this.conclude(candidacy));
     const candidacy = new Candidacy(epoch, component, asked, cancel);
     this.candidacy = candidacy;
-    allegiance.promise(epoch).then(
+    electionState.promise(epoch).then(
       () => {
         if (this.candidacy !== candidacy) return;
         candidacy.ready = true;
-        for (const peer of asked) allegiance.prepare(peer, epoch, component);
+        for (const peer of asked) electionState.prepare(peer, epoch, component);
         this.check();
       },
-      (error: unknown) => allegiance.fail(error),
+      (error: unknown) => electionState.fail(error),
     );
   }
 
@@ -95,22 +95,23 @@ export class Election {
 
   /** Another peer asks for this one's promise. */
   onPrepare(from: string, { epoch, component, removed }: Message & { t: 'prepare' }): void {
-    const { allegiance, context } = this;
-    if (allegiance.isBarred(from)) return;
-    if (removed !== undefined) allegiance.bar(removed);
-    allegiance.see(epoch);
-    const order = compareEpochs(epoch, allegiance.promised);
+    const { electionState, context } = this;
+    if (electionState.isBarred(from)) return;
+    if (removed !== undefined) electionState.bar(removed);
+    electionState.see(epoch);
+    const order = compareEpochs(epoch, electionState.promised);
     const refuse = (why: 'promised' | 'leader-alive' | 'larger') => {
-      const { promised } = allegiance;
-      context.send(from, { t: 'refuse', epoch, promised, why, state: allegiance.peerState() });
+      const { promised } = electionState;
+      context.send(from, { t: 'refuse', epoch, promised, why, state: electionState.peerState() });
     };
     if (order < 0) {
       refuse('promised');
       return;
     }
-    const { view, mode } = allegiance;
-    const leaderAlive = mode === 'leading' || (mode === 'following' && context.alive().includes(allegiance.following));
-    if (order > 0 && view && leaderAlive && allegiance.leader !== from) {
+    const { view, mode } = electionState;
+    const leaderAlive =
+      mode === 'leading' || (mode === 'following' && context.alive().includes(electionState.following));
+    if (order > 0 && view && leaderAlive && electionState.leader !== from) {
       if (!component || compareComponents(component, componentOf(view)) <= 0) {
         refuse(component ? 'larger' : 'leader-alive');
         return;
@@ -122,7 +123,7 @@ export class Election {
 
   /** A fuller log than the candidate's asks this peer to stand in its place. */
   onStand(epoch: Epoch): void {
-    const { mode, promised } = this.allegiance;
+    const { mode, promised } = this.electionState;
     if (mode !== 'leading' && compareEpochs(epoch, promised) >= 0) this.stand(null);
   }
 
@@ -141,26 +142,26 @@ export class Election {
   }
 
   private follow(leader: string, epoch: Epoch): void {
-    const { allegiance, context } = this;
-    allegiance.enter('following', leader);
+    const { electionState, context } = this;
+    electionState.enter('following', leader);
     // What it told before does not speak of this epoch.
-    allegiance.peerStates.delete(leader);
-    allegiance.idleSinceMs = context.clock.monotonicMs();
-    allegiance.promise(epoch).then(
+    electionState.peerStates.delete(leader);
+    electionState.idleSinceMs = context.clock.monotonicMs();
+    electionState.promise(epoch).then(
       () => {
-        if (!allegiance.follows(leader, epoch)) return;
+        if (!electionState.follows(leader, epoch)) return;
         context.send(leader, { t: 'promise', epoch, head: context.state.head });
       },
-      (error: unknown) => allegiance.fail(error),
+      (error: unknown) => electionState.fail(error),
     );
   }
 
   private conclude(candidacy: Candidacy): void {
     if (this.candidacy !== candidacy) return;
-    const { allegiance, context } = this;
+    const { electionState, context } = this;
     this.cancel();
     if (!candidacy.ready) {
-      allegiance.becomeIdle('the disk is slow');
+      electionState.becomeIdle('the disk is slow');
       return;
     }
     const patient = this.stubborn < STUBBORN_RETRIES;
@@ -169,11 +170,11 @@ export class Election {
     this.stubborn = outcome.type === 'refused' && outcome.why === 'stubborn' ? this.stubborn + 1 : 0;
     switch (outcome.type) {
       case 'refused':
-        allegiance.becomeIdle('others object', this.waitAfterRefusal(outcome.why));
+        electionState.becomeIdle('others object', this.waitAfterRefusal(outcome.why));
         return;
       case 'yield':
         context.send(outcome.to, { t: 'stand', epoch: candidacy.epoch });
-        allegiance.becomeIdle('another log is fuller', context.options.gatherMs);
+        electionState.becomeIdle('another log is fuller', context.options.gatherMs);
         return;
       case 'lead':
         this.lead(candidacy.epoch, outcome.heads, candidacy.component !== null);

@@ -1,9 +1,9 @@
 /**
- * The requests of a reign: each is executed once on the newest state, whatever copies of it come, and answered when what
+ * The requests of a term: each is executed once on the newest state, whatever copies of it come, and answered when what
  * the answer rests on is certain.
  *
  * An answer that left no trace in the log (a refusal, a write that changed nothing) is remembered here, as long as the
- * reign lasts and up to a limit. Single-threaded: a request runs without yielding.
+ * term lasts and up to a limit. Single-threaded: a request runs without yielding.
  */
 import { forgetOldest } from '../../base/oldest-first.js';
 import { errorText } from '../../base/log.js';
@@ -21,7 +21,7 @@ export interface Answer {
   readonly revision: Revision;
 }
 
-/** When an answer may be given. Both reject with `ReignOver` when the next sequencer has to be asked. */
+/** When an answer may be given. Both reject with `TermEnded` when the next sequencer has to be asked. */
 export interface Certainty {
   /** Resolves once everything up to there is acknowledged. */
   acknowledged(revision: Revision): Promise<void>;
@@ -41,7 +41,7 @@ export class Executions {
     private readonly certainty: Certainty,
   ) {}
 
-  /** Executes a request, once, and resolves when its answer may be given. Rejects with `ReignOver`. */
+  /** Executes a request, once, and resolves when its answer may be given. Rejects with `TermEnded`. */
   submit(id: string, request: unknown): Promise<Answer> {
     const logged = this.writer.replyTo(id);
     if (logged) return this.onceCertain(answerOf(logged), logged.majority);

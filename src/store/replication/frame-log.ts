@@ -89,7 +89,7 @@ export class FrameLog {
     return kept !== undefined && samePosition(kept.end, position);
   }
 
-  /** Where each reign ends in the kept part of the log, the newest first, at most `limit` of them; and where that part begins. */
+  /** Where each term ends in the kept part of the log, the newest first, at most `limit` of them; and where that part begins. */
   ends(limit: number): Position[] {
     const ends: Position[] = [];
     for (let i = this.frames.length - 1; i >= 0 && ends.length < limit; i--) {

@@ -4,10 +4,10 @@
  *
  * Guarantees: revisions rise in the order of writing, and are above all that the log or anybody asked has seen. At most
  * `framesInFlight` frames are under way; what comes meanwhile shares the next one (group commit), which is the larger the more
- * write at once (`company.ts`). Single-threaded: no method yields in the middle.
+ * write at once (`group-commit-delay.ts`). Single-threaded: no method yields in the middle.
  */
 import type { KubeObject } from '../../api/object.js';
-import { Company } from '../group-commit-delay.js';
+import { GroupCommitDelay } from '../group-commit-delay.js';
 import { seal, type Entry, type EntryChange, type Epoch, type Frame, type LoggedReply } from '../log-entry.js';
 import type { ObjectKey, Revision } from '../object-store.js';
 import { atRevision, encodeRecord, type ObjectRecord } from '../record.js';
@@ -29,7 +29,7 @@ export class LogWriter {
   private onDisk: Revision;
   /** The frames that are not acknowledged, oldest first: where each ends, and how many requests it holds. */
   private framesOut: { readonly end: Revision; readonly requests: number }[] = [];
-  private readonly company: Company;
+  private readonly delay: GroupCommitDelay;
   private isFlushDue = false;
   private over = false;
 
@@ -42,7 +42,7 @@ export class LogWriter {
   ) {
     const { state } = context;
     this.overlay = new Overlay(state.table);
-    this.company = new Company(context.clock, () => this.flush());
+    this.delay = new GroupCommitDelay(context.clock, () => this.flush());
     this.onDisk = state.head.revision;
     this.nextRevision = 1 + Math.max(state.head.revision, seen);
     this.showTail();
@@ -123,8 +123,8 @@ export class LogWriter {
     this.overlay.set(key, merged.value, revision);
   }
 
-  /** An entry that changes no object: what is acknowledged with it is of this reign, and all before it. */
-  writeReign(): void {
+  /** An entry that changes no object: what is acknowledged with it is of this term, and all before it. */
+  writeTermStart(): void {
     this.enqueue({ op: 'reign' });
   }
 
@@ -133,21 +133,21 @@ export class LogWriter {
     return !this.over && !this.batch.isEmpty;
   }
 
-  /** As {@link flushInCompany}, when the code that runs now has ended: requests that came together go together. */
+  /** As {@link flushWhenBatchIsFull}, when the code that runs now has ended: requests that came together go together. */
   flushSoon(): void {
     if (this.isFlushDue) return;
     this.isFlushDue = true;
     void Promise.resolve().then(() => {
       this.isFlushDue = false;
-      this.flushInCompany();
+      this.flushWhenBatchIsFull();
     });
   }
 
   /** Sends the batch once it is worth a frame: at once, or with what others write in a moment. */
-  flushInCompany(): void {
+  flushWhenBatchIsFull(): void {
     if (this.over || this.batch.isEmpty) return;
     const underWay = this.framesOut.reduce((sum, { requests }) => sum + requests, 0);
-    if (this.company.isThere(this.batch.replies.size, underWay)) this.flush();
+    if (this.delay.isBatchReady(this.batch.replies.size, underWay)) this.flush();
   }
 
   /** Sends the batch unless enough frames are under way; then it goes out when one of them is acknowledged. */
@@ -156,7 +156,7 @@ export class LogWriter {
     if (this.over || this.batch.isEmpty || this.framesOut.length >= options.framesInFlight) return;
     const { entries, replies, objects, merged } = this.batch;
     this.batch = new Batch();
-    this.company.left();
+    this.delay.left();
     const frame: Frame = { epoch: this.epoch, previous: state.head, entries, replies: [...replies.values()] };
     const saved = state.append(frame, seal(frame, state.level), { objects, merged });
     const end = state.head.revision;
@@ -181,7 +181,7 @@ export class LogWriter {
   /** Nothing goes out any more. What is in the log stays there. */
   stop(): void {
     this.over = true;
-    this.company.left();
+    this.delay.left();
   }
 
   private enqueue(change: EntryChange, object?: KubeObject): Revision {
@@ -190,7 +190,7 @@ export class LogWriter {
     return revision;
   }
 
-  /** Entries of earlier reigns that are in the log but not acknowledged yet belong to the newest state. */
+  /** Entries of earlier terms that are in the log but not acknowledged yet belong to the newest state. */
   private showTail(): void {
     const { state } = this.context;
     for (const { frame } of state.log.since(state.applied.revision)) {

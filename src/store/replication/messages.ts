@@ -8,7 +8,7 @@ import { pack, unpack, type Epoch, type LoggedReply, type Position } from '../lo
 import type { Revision, WriteReply } from '../object-store.js';
 import type { Stamp } from '../stamp.js';
 import type { RecordState } from '../digest-tree.js';
-import type { PackedRecords } from '../resting-record.js';
+import type { PackedRecords } from '../packed-record.js';
 import type { Component, PeerState, View } from './view.js';
 
 export type Message =
@@ -74,7 +74,7 @@ type SyncStep =
       readonly t: 'sync-start';
       readonly epoch: Epoch;
       readonly session: number;
-      /** Ends of reigns on the sender's line; see `parting.ts`. */
+      /** Ends of terms on the sender's line; see `divergence.ts`. */
       readonly ends?: readonly Position[];
     }
   /** One digest per bucket. `narrows`: the sender answers `sync-narrow`, and takes what differs in parts. */
@@ -85,11 +85,11 @@ type SyncStep =
       readonly narrows?: true;
       /** Ids of the answers that the sender has to hand over. */
       readonly answers?: readonly string[];
-      /** Ends of reigns on the sender's line, and those that it was told and has too. */
+      /** Ends of terms on the sender's line, and those that it was told and has too. */
       readonly ends?: readonly Position[];
       /** The sender takes records packed, as they rest in memory. */
       readonly unpacks?: true;
-      /** The reign in which a majority last noted its line; absent: none. */
+      /** The term in which a majority last noted its line; absent: none. */
       readonly majority?: Epoch;
     }
   /** For each of these buckets the digests of its leaves: say which of them differ. */

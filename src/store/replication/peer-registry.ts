@@ -4,8 +4,8 @@
  *
  * Peers come and go one at a time, and the next change waits until the last is on the disks of a majority: then any
  * majority of the peers before a change and any majority after it share a peer, so no two components hold one at once
- * (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.1). `epoch` is the newest reign that held a majority on this
- * line of the log. A reign writes it before anything that needs the majority, and is bound to have merged what a peer of
+ * (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.1). `epoch` is the newest term that held a majority on this
+ * line of the log. A term writes it before anything that needs the majority, and is bound to have merged what a peer of
  * every earlier majority holds; so of two lines the one with the higher epoch has all such writes that were acknowledged.
  */
 import type { VersionRange } from '../../base/version-range.js';
@@ -67,7 +67,7 @@ export function holdsMajority(registry: PeerRegistry | undefined, voters: readon
 }
 
 /** Whether the last change of the register is on the disks of a majority: the next may follow. */
-export const isSettled = (registry: PeerRegistry, { majorityRevision }: Standing): boolean =>
+export const isSettled = (registry: PeerRegistry, { majorityRevision }: MajorityStanding): boolean =>
   Number(registry.metadata.resourceVersion) <= majorityRevision;
 
 /** See {@link PeerRegistry.level}. */
@@ -85,7 +85,7 @@ export interface PeerFacts {
 }
 
 /** A sequencer's place among the registered peers. */
-export interface Standing {
+export interface MajorityStanding {
   readonly self: string;
   readonly epoch: Epoch;
   /** Peers whose log is on this sequencer's line. */
@@ -97,12 +97,12 @@ export interface Standing {
 const nameIn = (peers: readonly RegisteredPeer[], name: string) => peers.find((peer) => peer.name === name);
 
 /**
- * The next step towards a registry that knows this reign and its voters: one change, or undefined when there is nothing to
+ * The next step towards a registry that knows this term and its voters: one change, or undefined when there is nothing to
  * do yet. A peer that came anew under the name of one that is not here takes its place, in two steps.
  */
 export function nextRegistry(
   registry: PeerRegistry | undefined,
-  standing: Standing,
+  standing: MajorityStanding,
   { nameOf, formatsOf, isRevoked, isWitness }: PeerFacts,
 ): PeerRegistry | undefined {
   const { self, epoch, voters } = standing;
@@ -167,7 +167,7 @@ function nextLevel(registry: PeerRegistry, formatsOf: PeerFacts['formatsOf']): P
 
 /**
  * Which of two lines of the log has all acknowledged writes that needed a majority: positive for the first. Zero when
- * their newest majority was the same reign, whose stamps tell.
+ * their newest majority was the same term, whose stamps tell.
  */
 export function compareLines(a: PeerRegistry | undefined, b: PeerRegistry | undefined): number {
   if (!a || !b) return Number(a !== undefined) - Number(b !== undefined);

@@ -15,13 +15,13 @@ import { ObjectTable, withRevision } from '../object-table.js';
 import { freezeObject } from '../frozen-object.js';
 import { rememberText } from '../object-text.js';
 import { afterDelete, afterPut, atRevision, decodeRecord, type ObjectRecord } from '../record.js';
-import { isLive, Shelf, type HeldRecord } from '../resting-record.js';
+import { isLive, RecordPacker, type HeldRecord } from '../packed-record.js';
 import { stampMs, type Stamp, type StampClock } from '../stamp.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { Batch } from './batch.js';
 import { AppliedWaiters } from './applied-waiters.js';
 import { FrameLog, type KeptFrame } from './frame-log.js';
-import { Installation } from './installation.js';
+import { SnapshotInstall } from './snapshot-install.js';
 import { LaterWrites, type ChangedRecords } from './later-writes.js';
 import { LoggedReplies } from './logged-replies.js';
 import { levelOf, REGISTRY_KEY, type PeerRegistry } from './peer-registry.js';
@@ -91,7 +91,7 @@ export class ReplicaState {
   private readonly later: LaterWrites;
   private tombstones = new Map<string, Stamp>();
   private readonly waiters = new AppliedWaiters();
-  private readonly shelf = new Shelf();
+  private readonly shelf = new RecordPacker();
   private appliedPosition: Position = this.log.base;
   private savedRevision: Revision = 0;
   /** The newest frame is on its way to the disk. */
@@ -261,17 +261,17 @@ export class ReplicaState {
   }
 
   /** Begins to take over the state of a sequencer's line. Nothing shows before {@link install}. */
-  beginInstallation(slice: number): Installation {
+  beginInstallation(slice: number): SnapshotInstall {
     const isEmpty = this.table.size === 0 && this.head.revision === 0;
     const { clock, storage } = this.deps;
-    return new Installation({ storage, clock, history: this.history }, isEmpty, slice);
+    return new SnapshotInstall({ storage, clock, history: this.history }, isEmpty, slice);
   }
 
   /**
    * Ends a synchronisation: what was received is all in which the sequencer's state at `position` differs from this peer's, with
    * the tail of its log. Resolves with true when it is durable, with false when `isWanted` said no before anything was done.
    */
-  async install(installation: Installation, position: Position, isWanted: () => boolean): Promise<boolean> {
+  async install(installation: SnapshotInstall, position: Position, isWanted: () => boolean): Promise<boolean> {
     await this.later.flush();
     const { head, appliedPosition } = this;
     await installation.prepare(this.table);

@@ -1,8 +1,8 @@
 /**
  * One peer's replica of the cluster's state: what it holds, whom it follows, and the `ObjectStore` that the API server sees.
  *
- * Its parts: `allegiance.ts` (which mode it is in), `election.ts` (how a group gets its sequencer), `following.ts` (applying
- * what the sequencer orders), `leading.ts` (being the sequencer), `requests.ts` (what this peer asks of it). This one puts
+ * Its parts: `election-state.ts` (which mode it is in), `election.ts` (how a group gets its sequencer), `follower.ts` (applying
+ * what the sequencer orders), `leader.ts` (being the sequencer), `requests.ts` (what this peer asks of it). This one puts
  * them together, hands each message to the part it is for, and carries them through start, failure and stop.
  */
 import type { Clock } from '../../base/clock.js';
@@ -17,19 +17,19 @@ import { FORMATS } from '../formats.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { ObjectPast } from '../object-history.js';
 import type { Epoch, Position } from '../log-entry.js';
-import type { HeldRecord } from '../resting-record.js';
+import type { HeldRecord } from '../packed-record.js';
 import type { ObjectKey, ObjectStore, Revision, StoreWatcher, WriteExecutor, WriteReply } from '../object-store.js';
 import { keyString, StoreUnavailable } from '../object-store.js';
 import { StampClock } from '../stamp.js';
-import { Allegiance, type ReplicaMode } from './allegiance.js';
+import { ElectionState, type ReplicaMode } from './election-state.js';
 import { conflictsIn, type MergeConflict, type MergeReport } from './conflict-log.js';
 import type { PeerNetwork, ReplicaContext, ReplicaOptions } from './context.js';
 import { Election } from './election.js';
-import { Following } from './following.js';
-import { Leading } from './leading.js';
+import { Follower } from './follower.js';
+import { Leader } from './leader.js';
 import { decodeMessage, encodeMessage, formatFor, type Message, type SyncMessage } from './messages.js';
-import { REGISTRY_OBJECT, type PeerRegistry, type Standing } from './peer-registry.js';
-import { ServiceDesk } from './service-desk.js';
+import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
+import { ForwardedRequests } from './forwarded-requests.js';
 import { ReplicaState, type StateLimits } from './replica-state.js';
 import { Requests } from './requests.js';
 import { openStore, type StoreDamage } from './repair.js';
@@ -77,12 +77,12 @@ export class Replica implements Service, ObjectStore {
   readonly name = 'replica';
   private readonly state: ReplicaState;
   private readonly storage: ReplicaStorage;
-  private readonly allegiance: Allegiance;
+  private readonly electionState: ElectionState;
   private readonly election: Election;
-  private readonly following: Following;
-  private readonly leading: Leading;
+  private readonly following: Follower;
+  private readonly leading: Leader;
   private readonly requests: Requests;
-  private readonly desk: ServiceDesk;
+  private readonly forwarded: ForwardedRequests;
   private readonly listeners: ReplicaListener[] = [];
   private stopping: (() => void)[] = [];
   private stopped = true;
@@ -119,36 +119,36 @@ export class Replica implements Service, ObjectStore {
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
     };
-    const allegiance = new Allegiance(context, settings.mayFound, {
+    const electionState = new ElectionState(context, settings.mayFound, {
       onLeave: () => this.leaveMode(),
       onView: () => this.notifyView(),
       onSequencer: () => this.requests.retry(),
       onFailure: (error) => this.fail(error),
     });
-    this.allegiance = allegiance;
-    this.following = new Following(context, allegiance);
-    this.leading = new Leading(context, allegiance, (component) => this.election.stand(component));
-    this.election = new Election(context, allegiance, (epoch, heads, takesIn) => {
+    this.electionState = electionState;
+    this.following = new Follower(context, electionState);
+    this.leading = new Leader(context, electionState, (component) => this.election.stand(component));
+    this.election = new Election(context, electionState, (epoch, heads, takesIn) => {
       this.leading.begin(epoch, heads, takesIn);
       this.requests.retry();
     });
-    this.requests = new Requests(context, allegiance);
-    this.desk = new ServiceDesk(context, () => allegiance.reign);
+    this.requests = new Requests(context, electionState);
+    this.forwarded = new ForwardedRequests(context, () => electionState.term);
   }
 
   // ---- Service
 
   async start(): Promise<void> {
-    const { allegiance, storage } = this;
+    const { electionState, storage } = this;
     const { disk, policies, log, network } = this.deps;
     disk.onWaiting?.((why) => this.onDiskWaiting(why));
     const load = () => this.state.load();
     const { fresh, damage } = await openStore({ disk, policies, log, storage, self: network.self }, load);
     this.damage = damage;
-    allegiance.start();
+    electionState.start();
     // What is here stands for nothing before the others have given it everything.
-    if (storage.current.rebuilding) allegiance.mayFound = false;
-    else if (!fresh && storage.current.peers.length > 0) allegiance.mayFound = true;
+    if (storage.current.rebuilding) electionState.mayFound = false;
+    else if (!fresh && storage.current.peers.length > 0) electionState.mayFound = true;
     this.stopped = false;
     this.election.start();
     this.state.onFailure((error) => this.fail(error));
@@ -158,7 +158,7 @@ export class Replica implements Service, ObjectStore {
       () => this.endPace(),
     ];
     this.keepPace(this.settings.tickMs);
-    allegiance.broadcastState();
+    electionState.broadcastState();
     this.evaluate();
   }
 
@@ -184,16 +184,16 @@ export class Replica implements Service, ObjectStore {
 
   /** The view this peer takes part in; undefined while it has no sequencer. */
   get view(): View | undefined {
-    return this.allegiance.view;
+    return this.electionState.view;
   }
 
   /** The sequencer's peer id; empty without one. */
   get leader(): string {
-    return this.allegiance.leader;
+    return this.electionState.leader;
   }
 
   get currentMode(): ReplicaMode {
-    return this.allegiance.mode;
+    return this.electionState.mode;
   }
 
   /** The peers that belong to the cluster for good, as this peer knows them; undefined before it knows any. */
@@ -207,8 +207,8 @@ export class Replica implements Service, ObjectStore {
   }
 
   /** Undefined unless this peer is the sequencer. */
-  get standing(): Standing | undefined {
-    return this.allegiance.reign?.standing;
+  get standing(): MajorityStanding | undefined {
+    return this.electionState.term?.standing;
   }
 
   /** What was wrong with the store when this run began. */
@@ -229,7 +229,7 @@ export class Replica implements Service, ObjectStore {
 
   /** Where this peer's log ends, and what it has promised: for status and tests. */
   get position(): { readonly head: Position; readonly applied: Position; readonly promised: Epoch } {
-    return { head: this.state.head, applied: this.state.applied, promised: this.allegiance.promised };
+    return { head: this.state.head, applied: this.state.applied, promised: this.electionState.promised };
   }
 
   // ---- ObjectStore
@@ -275,7 +275,7 @@ export class Replica implements Service, ObjectStore {
 
   async barrier(signal?: AbortSignal): Promise<Revision> {
     // Alone, this peer still knows what is newest.
-    if (this.diskWaits && this.allegiance.mode !== 'leading') throw this.withoutRoom(this.diskWaits);
+    if (this.diskWaits && this.electionState.mode !== 'leading') throw this.withoutRoom(this.diskWaits);
     const untilMs = this.deps.clock.monotonicMs() + this.settings.requestMs;
     const revision = await this.requests.readRevision();
     if (this.revision < revision) await this.catchUp(revision, untilMs, signal);
@@ -309,7 +309,7 @@ export class Replica implements Service, ObjectStore {
   /** Level-triggered: looks at everything known and takes the next step, if there is one. */
   private evaluate(): void {
     if (this.stopped || this.leaveForWantOfRoom()) return;
-    switch (this.allegiance.mode) {
+    switch (this.electionState.mode) {
       case 'leading':
         this.leading.tend();
         return;
@@ -330,10 +330,10 @@ export class Replica implements Service, ObjectStore {
    * room. Alone it goes on as far as it can: reads are answered, writes refused. True while it has no part in anything.
    */
   private leaveForWantOfRoom(): boolean {
-    const { allegiance, deps } = this;
+    const { electionState, deps } = this;
     if (!this.diskWaits) return false;
-    if (allegiance.mode === 'leading' && deps.network.alive().length === 1) return false;
-    if (allegiance.mode !== 'idle') allegiance.becomeIdle('the disk is full');
+    if (electionState.mode === 'leading' && deps.network.alive().length === 1) return false;
+    if (electionState.mode !== 'idle') electionState.becomeIdle('the disk is full');
     return true;
   }
 
@@ -354,8 +354,8 @@ export class Replica implements Service, ObjectStore {
 
   private tick(): void {
     const calm = this.isCalm();
-    const told = this.allegiance.tick();
-    this.allegiance.reign?.tick(told || !calm);
+    const told = this.electionState.tick();
+    this.electionState.term?.tick(told || !calm);
     this.evaluate();
     this.requests.retry();
     if (!this.stopped) this.keepPace(this.isCalm() ? this.settings.restMs : this.settings.tickMs);
@@ -363,10 +363,10 @@ export class Replica implements Service, ObjectStore {
 
   /** Nothing is under way of which a tick would have to notice that it takes too long. */
   private isCalm(): boolean {
-    const { allegiance, deps, settings, requests } = this;
-    const { mode, reign, followedView } = allegiance;
+    const { electionState, deps, settings, requests } = this;
+    const { mode, term, followedView } = electionState;
     if (this.diskWaits || !requests.isIdle || deps.clock.monotonicMs() - this.shakenMs < settings.calmMs) return false;
-    return mode === 'leading' ? reign?.isSettled === true : allegiance.onLine && followedView !== undefined;
+    return mode === 'leading' ? term?.isSettled === true : electionState.onLine && followedView !== undefined;
   }
 
   private keepPace(everyMs: number): void {
@@ -379,7 +379,7 @@ export class Replica implements Service, ObjectStore {
   private onAliveChange(): void {
     this.shakenMs = this.deps.clock.monotonicMs();
     this.keepPace(this.settings.tickMs);
-    this.allegiance.onAliveChange();
+    this.electionState.onAliveChange();
     this.evaluate();
     this.requests.retry();
   }
@@ -398,7 +398,7 @@ export class Replica implements Service, ObjectStore {
     const { election, following, leading } = this;
     switch (message.t) {
       case 'state':
-        this.allegiance.onState(from, message.state);
+        this.electionState.onState(from, message.state);
         this.evaluate();
         return;
       case 'prepare':
@@ -411,7 +411,7 @@ export class Replica implements Service, ObjectStore {
         }
         return;
       case 'refuse':
-        this.allegiance.onRefused(from, message.promised, message.state);
+        this.electionState.onRefused(from, message.promised, message.state);
         if (!election.onRefuse(from, message)) leading.onRefuse(message);
         return;
       case 'stand':
@@ -434,13 +434,13 @@ export class Replica implements Service, ObjectStore {
         following.onCommit(from, message.epoch, message.revision);
         return;
       case 'write':
-        this.desk.onWrite(from, message);
+        this.forwarded.onWrite(from, message);
         return;
       case 'reply':
         this.requests.onReply(from, message);
         return;
       case 'read':
-        this.desk.onRead(from, message.n);
+        this.forwarded.onRead(from, message.n);
         return;
       case 'read-at':
         this.requests.onReadAt(from, message.n, message.revision);
@@ -459,7 +459,7 @@ export class Replica implements Service, ObjectStore {
 
   /** A sequencer is asked, a follower told; either asks the other for more. */
   private onSync(from: string, message: SyncMessage): void {
-    const { mode, following } = this.allegiance;
+    const { mode, following } = this.electionState;
     if (mode === 'leading') this.leading.onSync(from, message);
     else if (mode === 'following' && following === from) this.following.onSync(from, message);
   }
@@ -488,7 +488,7 @@ export class Replica implements Service, ObjectStore {
     if (this.stopped) return;
     this.deps.log.error('the disk failed: leaving the cluster', { error: errorText(error) });
     // So that its followers need not wait for its heartbeats to end.
-    this.allegiance.becomeIdle('the disk failed');
+    this.electionState.becomeIdle('the disk failed');
     this.detach();
     for (const listener of this.listeners) listener.onFailure?.(error);
   }

@@ -13,17 +13,17 @@ import type { ReplicaContext } from './context.js';
 import type { ReplicaState } from './replica-state.js';
 import type { Answer } from './executions.js';
 import type { Message } from './messages.js';
-import type { Reign } from './reign.js';
+import type { LeaderTerm } from './leader-term.js';
 
 interface Pending {
   readonly id: string;
   readonly request: unknown;
-  /** The reign whose answer is waited for. */
+  /** The term whose answer is waited for. */
   sentTo: Epoch | undefined;
   sentMs: number;
-  /** The last reign that may have it. */
+  /** The last term that may have it. */
   tried: Epoch | undefined;
-  /** An earlier reign may have done it, or will, whatever the present one says. */
+  /** An earlier term may have done it, or will, whatever the present one says. */
   doubtful: boolean;
   /** The log brought the write here, but not as an event: the body has to be sent. */
   full: boolean;
@@ -53,8 +53,8 @@ export const bodyOf = ({ reply, bodyOf: revision }: Answer, state: ReplicaState)
 
 export interface SequencerLocator {
   /** Set while this peer is the sequencer. */
-  readonly reign: Reign | undefined;
-  /** The reign on whose line this peer is. */
+  readonly term: LeaderTerm | undefined;
+  /** The term on whose line this peer is. */
   readonly answering: Epoch | undefined;
 }
 
@@ -195,20 +195,20 @@ export class Requests {
   }
 
   private dispatch(entry: Pending): void {
-    const { answering: epoch, reign } = this.locate;
+    const { answering: epoch, term } = this.locate;
     entry.sentMs = this.context.clock.monotonicMs();
     entry.sentTo = undefined;
     if (!epoch) {
       if (this.hopeless !== undefined) this.giveUp(entry, this.hopeless);
       return;
     }
-    if (!reign) {
+    if (!term) {
       const { id, request, full } = entry;
       if (this.context.send(epoch.leader, { t: 'write', id, request, full })) sent(entry, epoch);
       return;
     }
     sent(entry, epoch);
-    reign.submit(entry.id, entry.request).then(
+    term.submit(entry.id, entry.request).then(
       (answer) => this.answer(entry, answer, epoch),
       () => (entry.sentTo = undefined),
     );
@@ -246,7 +246,7 @@ export class Requests {
     // The log must be that in which the answer was given: on another line the revision is another write.
     const known = bodyOf !== null && state.replies.to(entry.id)?.bodyOf === bodyOf ? state.shownBy(bodyOf) : undefined;
     const body = known ?? reply.body;
-    if (bodyOf !== null && (body === null || body === undefined) && !this.locate.reign) {
+    if (bodyOf !== null && (body === null || body === undefined) && !this.locate.term) {
       entry.full = true;
       this.dispatch(entry);
       return;
@@ -269,19 +269,19 @@ export class Requests {
   }
 
   private sendRead(read: Read): void {
-    const { answering: epoch, reign } = this.locate;
+    const { answering: epoch, term } = this.locate;
     read.sentMs = this.context.clock.monotonicMs();
     read.sentTo = undefined;
     if (!epoch) {
       if (this.hopeless !== undefined) this.refuseReads(this.hopeless);
       return;
     }
-    if (!reign) {
+    if (!term) {
       if (this.context.send(epoch.leader, { t: 'read', n: read.n })) read.sentTo = epoch;
       return;
     }
     read.sentTo = epoch;
-    reign.readRevision().then(
+    term.readRevision().then(
       (revision) => this.onReadAt(epoch.leader, read.n, revision),
       () => (read.sentTo = undefined),
     );

@@ -21,7 +21,7 @@ import {
 import type { ObjectChange } from '../object-change.js';
 import { decodeChanges, HISTORY_RANGE } from '../object-history.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
-import { encodeHeld, recordOf, Shelf, type HeldRecord } from '../resting-record.js';
+import { encodeHeld, recordOf, RecordPacker, type HeldRecord } from '../packed-record.js';
 import type { Stamp } from '../stamp.js';
 import { FRAME_RANGE, type FrameLog } from './frame-log.js';
 import { levelOf, REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
@@ -103,7 +103,7 @@ export class ReplicaStorage {
       // The peer ended while it was given a state.
       this.isAhead = this.meta.applied.revision === 0;
       await this.dropAhead();
-      const shelf = new Shelf();
+      const shelf = new RecordPacker();
       for await (const [key, bytes] of this.disk.scan(RECORD_PREFIX, RECORD_END)) {
         const record = ofKey(key, shelf.put(bytes, this.formats));
         if (record.key === REGISTRY_KEY) this.checkLevel(registryOf(recordOf(record)));

@@ -4,15 +4,15 @@ import { differingLeaves, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import { parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
-import { encodeHeld, recordOf, type HeldRecord } from '../resting-record.js';
+import { encodeHeld, recordOf, type HeldRecord } from '../packed-record.js';
 import type { Stamp } from '../stamp.js';
 import type { ReplicaContext } from './context.js';
-import type { Installation } from './installation.js';
+import type { SnapshotInstall } from './snapshot-install.js';
 import type { SyncMessage } from './messages.js';
-import { endsToCompare } from './parting.js';
+import { endsToCompare } from './divergence.js';
 import { REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { RecordsView } from './replica-state.js';
-import { Turns } from './turns.js';
+import { SyncSequence } from './sync-sequence.js';
 import { wasForgotten } from './watermark.js';
 
 /** Answers handed over, so that a retry of a request that only this side saw is not executed again. */
@@ -33,7 +33,7 @@ interface Offer {
 
 export class SyncClient {
   private session = 0;
-  private turns = new Turns();
+  private sequence = new SyncSequence();
   /** The newest session that was ever begun: what comes again of its beginning, or of an older one's, is late. */
   private begun: { readonly epoch: Epoch; readonly session: number } | undefined;
   private view: RecordsView | undefined;
@@ -41,7 +41,7 @@ export class SyncClient {
   private unsentReplies: LoggedReply[] | undefined;
   private replies: LoggedReply[] = [];
   private offer: Offer | undefined;
-  private installation: Installation | undefined;
+  private installation: SnapshotInstall | undefined;
   /** The pieces before are in place. */
   private installing: Promise<void> = Promise.resolve();
 
@@ -59,7 +59,7 @@ export class SyncClient {
   /** Another sequencer is followed from now on: what comes of the session is not wanted any more. */
   cancel(): void {
     this.session = 0;
-    this.turns = new Turns();
+    this.sequence = new SyncSequence();
     this.view = undefined;
     this.offer = undefined;
     this.unsentReplies = undefined;
@@ -73,7 +73,7 @@ export class SyncClient {
       if (this.isNew(message)) this.begin(from, message);
       return;
     }
-    if (message.session !== this.session || !this.turns.hears(message)) return;
+    if (message.session !== this.session || !this.sequence.hears(message)) return;
     switch (message.t) {
       case 'sync-narrow':
         this.narrow(from, message.buckets, message.leaves);
@@ -130,7 +130,7 @@ export class SyncClient {
   }
 
   private say(to: string, message: SyncMessage): void {
-    this.context.send(to, this.turns.say(message));
+    this.context.send(to, this.sequence.say(message));
   }
 
   private recordOf(key: string): ObjectRecord | undefined {
@@ -249,14 +249,14 @@ export class SyncClient {
 
   private async finish(
     from: string,
-    installation: Installation,
+    installation: SnapshotInstall,
     position: Position,
     isWanted: () => boolean,
   ): Promise<void> {
     const { state, clock, options } = this.context;
-    const { session, turns, replies } = this;
+    const { session, sequence, replies } = this;
     // The sequencer must not take the work at the end for silence.
-    const here = () => this.context.send(from, turns.say({ t: 'sync-more', session }));
+    const here = () => this.context.send(from, sequence.say({ t: 'sync-more', session }));
     const stop = clock.interval(options.syncIdleMs / 4, here);
     try {
       if (!(await state.install(installation, position, isWanted))) return;

@@ -8,11 +8,11 @@ import { laterStamp, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
-import type { Reign } from './reign.js';
+import type { LeaderTerm } from './leader-term.js';
 import { wasForgotten } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
-export interface Newcomer {
+export interface SyncPeer {
   /** Until when the peer had everything in common with somebody here. */
   common: Stamp;
   readonly buried: (readonly [key: string, version: Stamp])[];
@@ -28,13 +28,13 @@ export interface Newcomer {
 export class SyncMerger {
   constructor(
     private readonly context: ReplicaContext,
-    private readonly reign: Reign,
+    private readonly term: LeaderTerm,
   ) {}
 
   /** What changes here by the peer's records. */
   merge(
     offered: readonly ObjectRecord[],
-    newcomer: Newcomer,
+    newcomer: SyncPeer,
   ): { readonly changed: readonly ObjectRecord[]; readonly reports: readonly MergeReport[] } {
     const { state, policies, stamps } = this.context;
     const changed: ObjectRecord[] = [];
@@ -73,18 +73,18 @@ export class SyncMerger {
   }
 
   /** Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here since. */
-  buriedNow({ buried }: Newcomer): ObjectRecord[] {
+  buriedNow({ buried }: SyncPeer): ObjectRecord[] {
     const { state, stamps } = this.context;
     return buried.flatMap(([key, version]) => {
       const ours = state.table.record(key);
-      if (!ours?.value || ours.version !== version || this.reign.isPending(key)) return [];
+      if (!ours?.value || ours.version !== version || this.term.isPending(key)) return [];
       return [afterDelete(ours, ours.revision, stamps.next())];
     });
   }
 
-  /** Positive when this line has what a majority wrote, negative when the peer's has; zero when both come from one reign. */
-  linesOf({ registry }: Newcomer): number {
-    return registry ? compareLines(this.reign.registry, registryOf(registry)) : 0;
+  /** Positive when this line has what a majority wrote, negative when the peer's has; zero when both come from one term. */
+  linesOf({ registry }: SyncPeer): number {
+    return registry ? compareLines(this.term.registry, registryOf(registry)) : 0;
   }
 
   /**
@@ -104,7 +104,7 @@ export class SyncMerger {
   }
 
   /** What another part did to an object that lives on a node of this part, and not of that one, was a guess. */
-  private livesHere(ours: ObjectRecord, policy: KindPolicy, newcomer: Newcomer): boolean {
+  private livesHere(ours: ObjectRecord, policy: KindPolicy, newcomer: SyncPeer): boolean {
     const home = ours.value && policy.homeOf?.(ours.value);
     return home !== undefined && newcomer.ourHomes.has(home) && !newcomer.theirHomes.has(home);
   }

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../work-slices.js';
 import type { Position } from '../log-entry.js';
 import { encodeChanges } from '../object-history.js';
-import { encodeHeld, RestingRecord, type HeldRecord, type PackedRecords } from '../resting-record.js';
+import { encodeHeld, PackedRecord, type HeldRecord, type PackedRecords } from '../packed-record.js';
 import type { ReplicaState } from './replica-state.js';
 
 export interface SyncPiece {
@@ -118,7 +118,7 @@ export class SyncOutbox {
 
   private packAt(at: number): PackedRecords | undefined {
     const record = this.entries[at]?.[1];
-    if (!(record instanceof RestingRecord)) return undefined;
+    if (!(record instanceof PackedRecord)) return undefined;
     return record.packWith((place) => this.entries[at + place]?.[1], this.state.level);
   }
 

@@ -14,7 +14,7 @@
  *   sync-install … (records)      ──────▶   replaces its state and log position, durably
  *                                 ◀──────   ack
  * ```
- * One session a peer; a lost message or a new reign starts a new session. What comes twice or late is not heard (`turns.ts`).
+ * One session a peer; a lost message or a new term starts a new session. What comes twice or late is not heard (`sync-sequence.ts`).
  * Merging twice changes nothing.
  */
 import { errorText } from '../../base/log.js';
@@ -26,12 +26,12 @@ import { NO_STAMP } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import type { SyncMessage } from './messages.js';
-import { endsOf, partedAt } from './parting.js';
+import { endsOf, divergedAt } from './divergence.js';
 import { REGISTRY_KEY } from './peer-registry.js';
-import type { Reign } from './reign.js';
-import { SyncMerger, type Newcomer } from './sync-merger.js';
+import type { LeaderTerm } from './leader-term.js';
+import { SyncMerger, type SyncPeer } from './sync-merger.js';
 import { SyncOutbox } from './sync-outbox.js';
-import { Turns } from './turns.js';
+import { SyncSequence } from './sync-sequence.js';
 
 /** Records merged in one go, for how many milliseconds, and how many such slices may wait for their acknowledgement. */
 const MERGE_SLICE = 64;
@@ -48,9 +48,9 @@ const EMPTY = '0';
 /** A session that is given up is followed by one that waits twice as long, up to so many times the first. */
 const MOST_PATIENCE = 16;
 
-interface Session extends Newcomer {
+interface Session extends SyncPeer {
   readonly id: number;
-  readonly turns: Turns;
+  readonly sequence: SyncSequence;
   heardMs: number;
   /** Silence after which the peer's answer is taken for lost. */
   readonly idleMs: number;
@@ -82,13 +82,13 @@ export class SyncServer {
 
   constructor(
     private readonly context: ReplicaContext,
-    private readonly reign: Reign,
+    private readonly term: LeaderTerm,
     /** Names of the nodes whose peers are in step with this sequencer. */
     private readonly homes: () => readonly string[],
   ) {
-    this.merger = new SyncMerger(context, reign);
-    // Distinct between reigns, so that an answer to an older session is recognised.
-    this.sequence = reign.epoch.n * 65_536 + context.random.int(32_768);
+    this.merger = new SyncMerger(context, term);
+    // Distinct between terms, so that an answer to an older session is recognised.
+    this.sequence = term.epoch.n * 65_536 + context.random.int(32_768);
   }
 
   /** Begins, unless a session with this peer is making progress. */
@@ -100,7 +100,7 @@ export class SyncServer {
     const longestMs = options.syncIdleMs * MOST_PATIENCE;
     const session: Session = {
       id: ++this.sequence,
-      turns: new Turns(),
+      sequence: new SyncSequence(),
       heardMs: clock.monotonicMs(),
       idleMs: present ? Math.min(present.idleMs * 2, longestMs) : options.syncIdleMs,
       merging: false,
@@ -123,7 +123,7 @@ export class SyncServer {
       outbox: undefined,
     };
     const ends = endsOf(this.context.state.log);
-    if (this.context.send(peer, { t: 'sync-start', epoch: this.reign.epoch, session: session.id, ends })) {
+    if (this.context.send(peer, { t: 'sync-start', epoch: this.term.epoch, session: session.id, ends })) {
       this.sessions.set(peer, session);
     }
   }
@@ -147,7 +147,7 @@ export class SyncServer {
     const session = this.sessions.get(peer);
     if (!session || session.id !== message.session) return;
     session.heardMs = this.context.clock.monotonicMs();
-    if (!session.turns.hears(message)) return;
+    if (!session.sequence.hears(message)) return;
     switch (message.t) {
       case 'sync-digest':
         session.unknown = message.answers?.filter((id) => !this.context.state.replies.to(id));
@@ -183,8 +183,8 @@ export class SyncServer {
 
   /** Zero where the peer's line has what a majority wrote: then even what it did not change may stand against what was written here. */
   private partedFrom({ ends, majority = NO_EPOCH }: SyncMessage & { t: 'sync-digest' }): Revision {
-    if (!ends || compareEpochs(this.reign.registry?.epoch ?? NO_EPOCH, majority) < 0) return 0;
-    return partedAt(this.context.state.log, ends);
+    if (!ends || compareEpochs(this.term.registry?.epoch ?? NO_EPOCH, majority) < 0) return 0;
+    return divergedAt(this.context.state.log, ends);
   }
 
   /** Finds the buckets that differ, and has the peer say which of their leaves do when that spares more than it costs. */
@@ -277,13 +277,13 @@ export class SyncServer {
     const objects = session.offered.filter(({ key }) => key !== REGISTRY_KEY);
     const registry = session.offered.filter(({ key }) => key === REGISTRY_KEY);
     if (!(await this.mergeAll(peer, session, objects))) return;
-    await this.reign.merge(this.merger.buriedNow(session), []);
+    await this.term.merge(this.merger.buriedNow(session), []);
     if (this.sessions.get(peer) !== session) return;
     this.reportForgotten(peer, session);
     const replies = this.standingReplies(session);
     // Last: it says that everything that a majority had there is here.
     if (!(await this.mergeAll(peer, session, registry))) return;
-    await this.reign.merge([], replies);
+    await this.term.merge([], replies);
     if (this.sessions.get(peer) !== session) return;
     await this.install(peer, session);
   }
@@ -302,7 +302,7 @@ export class SyncServer {
         for (let n = 0; n < MERGE_SLICE && next < rest.length && clock.monotonicMs() < endMs; n++) {
           const record = rest[next++] as ObjectRecord;
           // An object with a write on its way is merged once that write is in the table: the next round waits for it.
-          if (this.reign.isPending(record.key)) {
+          if (this.term.isPending(record.key)) {
             busy.push(record);
             continue;
           }
@@ -310,7 +310,7 @@ export class SyncServer {
           changed.push(...merged.changed);
           reports.push(...merged.reports);
         }
-        const done = this.reign.merge(changed, [], reports);
+        const done = this.term.merge(changed, [], reports);
         done.catch(() => undefined); // Told by the one that is waited for.
         acknowledged.push(done);
         await clock.sleep(0);
@@ -361,7 +361,7 @@ export class SyncServer {
     this.say(peer, session, { t: 'sync-install', session: id, ...piece, position: outbox.position });
   }
 
-  private say(peer: string, { turns }: Session, message: SyncMessage): void {
-    this.context.send(peer, turns.say(message));
+  private say(peer: string, { sequence }: Session, message: SyncMessage): void {
+    this.context.send(peer, sequence.say(message));
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Views: who orders for whom. A view is one reign of one sequencer over the peers that promised to follow it. Pure
+ * Views: who orders for whom. A view is one term of one sequencer over the peers that promised to follow it. Pure
  * decisions; the state machine that uses them is `replica.ts`.
  *
  * There is no quorum of the registered peers: any group that can talk elects a sequencer and goes on. Fencing makes that

@@ -1,9 +1,9 @@
-/** Answers of a reign that wait until what they rest on is certain. */
+/** Answers of a term that wait until what they rest on is certain. */
 import type { Revision } from '../object-store.js';
 
-/** The reign ended before the answer was certain: ask the next sequencer, with the same id. */
-export class ReignOver extends Error {
-  readonly code = 'ERR_REIGN_OVER';
+/** The term ended before the answer was certain: ask the next sequencer, with the same id. */
+export class TermEnded extends Error {
+  readonly code = 'ERR_TERM_ENDED';
   constructor() {
     super('the sequencer changed');
   }
@@ -12,7 +12,7 @@ export class ReignOver extends Error {
 interface Waiter<T> {
   readonly revision: Revision;
   resolve(value: T): void;
-  reject(error: ReignOver): void;
+  reject(error: TermEnded): void;
 }
 
 export class Waiters {
@@ -21,15 +21,15 @@ export class Waiters {
   private majorities: Waiter<boolean>[] = [];
   private over = false;
 
-  /** Resolves once {@link acknowledge} came that far. Rejects with {@link ReignOver}. */
+  /** Resolves once {@link acknowledge} came that far. Rejects with {@link TermEnded}. */
   acknowledged(revision: Revision): Promise<void> {
-    if (this.over) return Promise.reject(new ReignOver());
+    if (this.over) return Promise.reject(new TermEnded());
     return new Promise((resolve, reject) => this.acknowledgements.push({ revision, resolve, reject }));
   }
 
-  /** Resolves once a majority of the registered peers is known to have the revision, or to be lost. Rejects with {@link ReignOver}. */
+  /** Resolves once a majority of the registered peers is known to have the revision, or to be lost. Rejects with {@link TermEnded}. */
   byMajority(revision: Revision): Promise<boolean> {
-    if (this.over) return Promise.reject(new ReignOver());
+    if (this.over) return Promise.reject(new TermEnded());
     return new Promise((resolve, reject) => this.majorities.push({ revision, resolve, reject }));
   }
 
@@ -59,6 +59,6 @@ export class Waiters {
     const waiting = [...this.acknowledgements, ...this.majorities];
     this.acknowledgements = [];
     this.majorities = [];
-    for (const waiter of waiting) waiter.reject(new ReignOver());
+    for (const waiter of waiting) waiter.reject(new TermEnded());
   }
 }

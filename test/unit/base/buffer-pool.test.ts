@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { passingRoom } from '../../../src/base/buffer-pool.js';
+import { pooledBuffer } from '../../../src/base/buffer-pool.js';
 
 describe('room for passing bytes', () => {
   it('is empty, as long as asked for, and given once', () => {
     const rooms = Array.from({ length: 200 }, (_, i) => {
       const length = (i * 7_919) % 10_000;
-      const room = passingRoom(length);
+      const room = pooledBuffer(length);
       assert.deepEqual(room, new Uint8Array(length));
       return room.fill(i);
     });

@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import { endPods } from '../../../src/node/runtime/leftover-pods.js';
 import { loadConfig } from '../../../src/agent/config.js';
 import { enrol } from '../../../src/agent/identity.js';
-import { NAME_TAKEN_FILE, NodeSeat } from '../../../src/cluster/node-name-claim.js';
+import { NAME_TAKEN_FILE, NodeNameClaim } from '../../../src/cluster/node-name-claim.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -26,7 +26,7 @@ const peers = (...list: [id: string, name: string][]) =>
 describe('two machines of one name', () => {
   let dataDir: string;
   let clock: ManualClock;
-  let seat: NodeSeat;
+  let seat: NodeNameClaim;
   let registry: PeerRegistry;
   let story: string[];
 
@@ -51,7 +51,7 @@ describe('two machines of one name', () => {
       stop: note('stops'),
       importImage: () => Promise.resolve(['x']),
     };
-    seat = new NodeSeat(
+    seat = new NodeNameClaim(
       {
         clock,
         log: { ...silentLogger, error: (message) => story.push(message) },

@@ -25,7 +25,7 @@ describe('the watch over silent machines', () => {
       silenced: () => silenced,
       heardOf: () => heardOf,
       tell: (names) => told.push(names),
-      async knock(address, timeoutMs) {
+      async tcpProbe(address, timeoutMs) {
         knocks++;
         if (answering.has(address)) return true;
         await clock.sleep(timeoutMs);
@@ -98,7 +98,7 @@ describe('the watch over silent machines', () => {
   });
 });
 
-describe('a knock at a machine', () => {
+describe('a tcpProbe at a machine', () => {
   it('tells a listener, a closed port, and silence apart; a stopped event loop does not turn an answer into silence', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -16,7 +16,7 @@ import { LevelDisk } from '../../../src/store/level-disk.js';
 import { deepFreeze, type ObjectRecord } from '../../../src/store/record.js';
 import { FrameLog } from '../../../src/store/replication/frame-log.js';
 import { ReplicaStorage } from '../../../src/store/replication/storage.js';
-import { recordOf as readHeld } from '../../../src/store/resting-record.js';
+import { recordOf as readHeld } from '../../../src/store/packed-record.js';
 import { SealedDisk } from '../../../src/store/sealed-disk.js';
 import { NO_STAMP, StampClock } from '../../../src/store/stamp.js';
 

@@ -9,7 +9,7 @@ import {
   nextRegistry,
   type PeerFacts,
   type PeerRegistry,
-  type Standing,
+  type MajorityStanding,
 } from '../../../src/store/replication/peer-registry.js';
 
 const epoch = { n: 1, leader: 'a' };
@@ -25,7 +25,7 @@ function registry(ids: string, change: Partial<PeerRegistry> = {}): PeerRegistry
   return { ...one, metadata: { ...one.metadata, resourceVersion: '10' }, ...change };
 }
 
-const standing = (voters: readonly string[], change: Partial<Standing> = {}): Standing => ({
+const standing = (voters: readonly string[], change: Partial<MajorityStanding> = {}): MajorityStanding => ({
   self: voters[0] ?? '',
   epoch,
   voters,
@@ -49,7 +49,7 @@ describe('the register of peers', () => {
     assert.equal(holdsMajority(registry('abc'), ['b', 'c']), true);
   });
 
-  it('notes a new reign that holds a majority before anything else', () => {
+  it('notes a new term that holds a majority before anything else', () => {
     const later = { n: 2, leader: 'b' };
     const next = nextRegistry(registry('abc'), standing(['b', 'c', 'd'], { epoch: later }), facts);
     assert.deepEqual([ids(next), next?.epoch], ['abc', later]);
@@ -96,7 +96,7 @@ describe('the register of peers', () => {
       formatsOf: (id) => (formats[id] === undefined ? undefined : { oldest: 1, newest: formats[id] }),
     });
     /** Takes every step there is, as if each was on the disks of a majority at once. */
-    const settled = (from: PeerRegistry, view: Standing, known: PeerFacts): PeerRegistry => {
+    const settled = (from: PeerRegistry, view: MajorityStanding, known: PeerFacts): PeerRegistry => {
       const next = nextRegistry(from, view, known);
       return next ? settled({ ...next, metadata: { ...next.metadata, resourceVersion: '10' } }, view, known) : from;
     };

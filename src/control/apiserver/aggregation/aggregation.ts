@@ -11,7 +11,7 @@ import { ApiError, notFoundPath, serviceUnavailable, type Status } from '../../.
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { APIService } from '../../../api/types/apiregistration-v1.js';
 import type { UserInfo } from '../../../security/authn/user.js';
-import type { FollowedResource } from '../../../store/follower.js';
+import type { ObservedResource } from '../../../store/resource-observer.js';
 import type { ShownGroups } from '../discovery/discovery.js';
 import type { ApiRequest, ApiResponse } from '../http/exchange.js';
 import { sendText } from '../http/response.js';
@@ -77,7 +77,7 @@ export class Aggregation implements Service {
   }
 
   /** To be followed in the store before requests are served. */
-  get followed(): FollowedResource {
+  get followed(): ObservedResource {
     return this.apis;
   }
 

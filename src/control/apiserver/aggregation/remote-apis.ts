@@ -6,7 +6,7 @@ import type { KubeObject } from '../../../api/object.js';
 import { APISERVICES } from '../../../api/resource.js';
 import { compareVersions, type GroupInfo } from '../../../api/schema/registry.js';
 import type { APIService } from '../../../api/types/apiregistration-v1.js';
-import type { FollowedResource } from '../../../store/follower.js';
+import type { ObservedResource } from '../../../store/resource-observer.js';
 import type { StoreEvent } from '../../../store/object-store.js';
 import type { ServiceTarget } from '../proxy/service-resolver.js';
 
@@ -51,7 +51,7 @@ export function remoteApiOf({ metadata, spec, status }: APIService): RemoteApi |
   };
 }
 
-export class RemoteApis implements FollowedResource {
+export class RemoteApis implements ObservedResource {
   readonly group = APISERVICES.group;
   readonly resource = APISERVICES.resource;
   private readonly services = new Map<string, APIService>();

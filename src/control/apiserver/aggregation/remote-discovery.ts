@@ -6,10 +6,11 @@ import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { Controller } from '../../../client/controller.js';
-import { asAggregated, isRecord } from '../discovery/aggregated-form.js';
+import { asAggregated } from '../discovery/aggregated-form.js';
 import type { RemoteVersion } from '../discovery/discovery.js';
 import type { RemoteApi, RemoteApis } from './remote-apis.js';
 import type { RemoteServers } from './remote-servers.js';
+import { isRecord } from '../../../base/is-record.js';
 
 /** Of a server that never answered. */
 const UNKNOWN: RemoteVersion = Object.freeze({ resources: [], freshness: 'Stale' });

@@ -4,11 +4,11 @@
  * namespaces are there.
  */
 import type { AggregatedResource } from '../discovery/aggregated-form.js';
-import { isRecord } from '../discovery/aggregated-form.js';
 import { connectionText } from '../proxy/connection-text.js';
 import type { RemoteApi, RemoteApis } from './remote-apis.js';
 import type { RemoteDiscovery } from './remote-discovery.js';
 import type { OwnRequest, RemoteServers } from './remote-servers.js';
+import { isRecord } from '../../../base/is-record.js';
 
 export interface Emptied {
   /** Groups and versions of which nobody knows what they have, with why. */

@@ -7,7 +7,7 @@ import { kindsOf } from '../../../api/customresources/kinds.js';
 import { asDefinition, DEFINITIONS } from '../../../api/customresources/status.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
-import { StoreFollower } from '../../../store/follower.js';
+import { ResourceObserver } from '../../../store/resource-observer.js';
 import type { ObjectReader, StoreEvent } from '../../../store/object-store.js';
 
 class RegisteredKinds {
@@ -47,5 +47,5 @@ class RegisteredKinds {
 }
 
 /** To be started before the API is served. */
-export const createKindFollower = (store: ObjectReader, registry: KindRegistry, log: Logger): StoreFollower =>
-  new StoreFollower('custom-resource-kinds', store, [new RegisteredKinds(registry)], log);
+export const createKindFollower = (store: ObjectReader, registry: KindRegistry, log: Logger): ResourceObserver =>
+  new ResourceObserver('custom-resource-kinds', store, [new RegisteredKinds(registry)], log);

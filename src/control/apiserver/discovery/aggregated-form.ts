@@ -1,4 +1,5 @@
 /** Resources in the form of aggregated discovery (`apidiscovery.k8s.io/v2 APIResourceDiscovery`), from the older form. */
+import { isRecord } from '../../../base/is-record.js';
 
 export interface ResponseKind {
   readonly group: string;
@@ -22,9 +23,6 @@ export interface AggregatedResource {
   readonly categories?: readonly string[];
   readonly subresources?: readonly AggregatedSubresource[];
 }
-
-export const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 const textsOf = (value: unknown): string[] =>

@@ -9,7 +9,7 @@ import type { KubeObject } from '../../../api/object.js';
 import { DEFAULT_FLOW_SCHEMAS, DEFAULT_PRIORITY_LEVELS, isMandatory } from '../../../api/flowcontrol/defaults.js';
 import type { FlowSchema, PriorityLevelConfiguration } from '../../../api/types/flowcontrol-v1.js';
 import type { AuthorizationAttributes } from '../../../security/authz/authorizer.js';
-import type { FollowedResource } from '../../../store/follower.js';
+import type { ObservedResource } from '../../../store/resource-observer.js';
 import { PriorityLevel, type Rejection, type Release } from './level.js';
 import { compareFlows, distinguisherOf, flowMatches } from './matching.js';
 import { divideSeats, seatFree, widthIn } from './seats.js';
@@ -71,8 +71,8 @@ export class Fairness {
     this.reconfigure();
   }
 
-  /** What the configuration is read from; for a {@link StoreFollower}. */
-  followed(): FollowedResource[] {
+  /** What the configuration is read from; for a {@link ResourceObserver}. */
+  followed(): ObservedResource[] {
     return [
       this.following<FlowSchema>('flowschemas', this.flowObjects),
       this.following<PriorityLevelConfiguration>('prioritylevelconfigurations', this.levelObjects),
@@ -131,7 +131,7 @@ export class Fairness {
     };
   }
 
-  private following<T extends KubeObject>(resource: string, objects: Map<string, T>): FollowedResource {
+  private following<T extends KubeObject>(resource: string, objects: Map<string, T>): ObservedResource {
     return {
       group: GROUP,
       resource,

@@ -3,23 +3,23 @@
  * anyway, and each that comes alone wakes that thread, finds the processor's caches cold, and is a message of its own to the sequencer.
  */
 import type { Clock } from '../../../base/clock.js';
-import { Company } from '../../../store/group-commit-delay.js';
+import { GroupCommitDelay } from '../../../store/group-commit-delay.js';
 import type { FromFront, Mailbox, RequestHead } from './protocol.js';
 
 export class GatheredWrites {
   /** Exchanges without an answer, those that wait here included. */
   private readonly open = new Set<number>();
   private waiting = 0;
-  private readonly company: Company;
+  private readonly delay: GroupCommitDelay;
 
   constructor(
     clock: Clock,
     private readonly mailbox: Mailbox<FromFront>,
   ) {
-    this.company = new Company(clock, () => mailbox.send());
+    this.delay = new GroupCommitDelay(clock, () => mailbox.send());
     mailbox.onSent = () => {
       this.waiting = 0;
-      this.company.left();
+      this.delay.left();
     };
   }
 
@@ -28,7 +28,7 @@ export class GatheredWrites {
     this.mailbox.hold(['request', exchange, head]);
     this.open.add(exchange);
     this.waiting += 1;
-    if (this.company.isThere(this.waiting, this.open.size - this.waiting)) this.mailbox.send();
+    if (this.delay.isBatchReady(this.waiting, this.open.size - this.waiting)) this.mailbox.send();
   }
 
   /** Of any exchange, and any number of times. */

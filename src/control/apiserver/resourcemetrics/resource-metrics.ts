@@ -15,6 +15,7 @@ import { parseSelection } from '../reads/selection.js';
 import { tableFor } from '../tables/table.js';
 import type { UsageSampler } from './sampler.js';
 import type { ContainerUsage, NodeUsage } from './usage.js';
+import { isReady } from '../../../api/readiness.js';
 
 interface MetricsCall {
   readonly request: ApiRequest;
@@ -29,9 +30,6 @@ const usageOf = (nanocores: number, bytes: number) => ({
   cpu: new Quantity(BigInt(nanocores)).toString(),
   memory: Quantity.of(bytes, 'BinarySI').toString(),
 });
-
-const isReady = (node: KubeObject) =>
-  (node as Node).status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
 
 /** A duration as Go writes it, to the millisecond. */
 const durationText = (ms: number) => `${(ms / 1000).toFixed(3)}s`;
@@ -93,7 +91,7 @@ export class ResourceMetrics {
     await this.deps.reads.fresh(undefined).catch(() => undefined);
     const nodes = this.deps.reads.select(NODES, parseSelection(NODES, {}));
     // Who is not ready would only be waited for in vain.
-    const ready = nodes.filter(isReady).map(({ metadata }) => metadata.name ?? '');
+    const ready = nodes.filter((node) => isReady(node as Node)).map(({ metadata }) => metadata.name ?? '');
     const usages = await this.deps.sampler.usages(ready);
     if (info.resource === 'nodes') {
       return nodes.flatMap((node) => {

@@ -1,6 +1,7 @@
 /** READY, STATUS and RESTARTS of a pod, exactly as kubectl's users know them (printers `printPod`). */
 import type { ContainerStatus, Pod } from '../../../api/types/core-v1.js';
 import { sinceText } from './cells.js';
+import { isReady } from '../../../api/readiness.js';
 
 const UNREACHABLE_REASON = 'NodeLost';
 
@@ -87,8 +88,7 @@ export function summarizePod(pod: Pod, nowMs: number): PodSummary {
       }
     }
     if (reason === 'Completed' && running) {
-      const isReady = status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true;
-      reason = isReady ? 'Running' : 'NotReady';
+      reason = isReady(pod) ? 'Running' : 'NotReady';
     }
   }
   const ended = status?.phase === 'Succeeded' || status?.phase === 'Failed';

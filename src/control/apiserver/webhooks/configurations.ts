@@ -17,7 +17,7 @@ import {
   type ResourceVersion,
   type Selectors,
 } from '../../../security/admission/policy/matching.js';
-import type { FollowedResource } from '../../../store/follower.js';
+import type { ObservedResource } from '../../../store/resource-observer.js';
 
 export interface CompiledWebhook {
   readonly name: string;
@@ -54,7 +54,7 @@ function compile(configuration: string, hook: MutatingWebhook | ValidatingWebhoo
 }
 
 /** The webhooks of one kind of configuration: configurations by name, each one's webhooks in their order. */
-class Configurations implements FollowedResource {
+class Configurations implements ObservedResource {
   readonly group = 'admissionregistration.k8s.io';
   private readonly byName = new Map<string, readonly CompiledWebhook[]>();
   webhooks: readonly CompiledWebhook[] = [];
@@ -92,7 +92,7 @@ export class WebhookConfigurations {
   private readonly ofMutating = new Configurations('mutatingwebhookconfigurations');
   private readonly ofValidating = new Configurations('validatingwebhookconfigurations');
   /** To be followed in the store. */
-  readonly followed: readonly FollowedResource[] = [this.ofMutating, this.ofValidating];
+  readonly followed: readonly ObservedResource[] = [this.ofMutating, this.ofValidating];
 
   get mutating(): readonly CompiledWebhook[] {
     return this.ofMutating.webhooks;

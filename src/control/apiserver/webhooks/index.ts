@@ -11,7 +11,7 @@ import type { AdmissionAttributes, AdmissionChain, AdmissionPlugin } from '../..
 import { expressionValidation } from '../../../security/admission/policy/expression-validation.js';
 import { validatingAdmissionPolicy } from '../../../security/admission/policy/validating-admission-policy.js';
 import type { Authorizer, Subject } from '../../../security/authz/authorizer.js';
-import type { FollowedResource } from '../../../store/follower.js';
+import type { ObservedResource } from '../../../store/resource-observer.js';
 import type { ObjectReader } from '../../../store/object-store.js';
 import { WebhookConfigurations } from './configurations.js';
 import { createRehearsal } from './rehearsal.js';
@@ -39,7 +39,7 @@ export interface Webhooks {
   /** Also for conversion webhooks of custom resources. To be stopped. */
   readonly client: WebhookClient;
   /** To be followed in the store before requests are served. */
-  readonly followed: readonly FollowedResource[];
+  readonly followed: readonly ObservedResource[];
 }
 
 export function createWebhooks(deps: WebhookDeps): Webhooks {

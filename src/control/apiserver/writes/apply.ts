@@ -5,7 +5,6 @@ import { applyConflict } from '../../../api/apply/conflict.js';
 import { KUBECTL_MANAGER, withLastApplied, withoutClientSideApply } from '../../../api/apply/last-applied.js';
 import { BEFORE_APPLY_MANAGER, NO_MANAGERS, type Manager, type Managers } from '../../../api/apply/managers.js';
 import { applyConfiguration, trackUpdate, type Versions } from '../../../api/apply/ownership.js';
-import { isMap } from '../../../api/apply/owned-type.js';
 import { parseYamlBody } from '../../../api/body.js';
 import { ApiError, badRequest, conflict, invalid } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -13,6 +12,7 @@ import { apiVersionOf } from '../../../api/resource.js';
 import type { KindInfo } from '../../../api/schema/registry.js';
 import { requireExact, type WriteContext } from './context.js';
 import { managerOf, managersOf, versionsOf } from './ownership.js';
+import { isRecord } from '../../../base/is-record.js';
 
 export interface AppliedObject {
   /** Not decoded yet: may hold nulls. */
@@ -47,15 +47,15 @@ export function configurationOf({ request, deps, info, warnings }: WriteContext,
       if (request.fieldValidation === 'Warn') warnings.push(...body.duplicates);
     }
   }
-  if (!isMap(config)) throw badRequest('error decoding YAML: the configuration is not an object');
+  if (!isRecord(config)) throw badRequest('error decoding YAML: the configuration is not an object');
   const { apiVersion, kind: name, metadata } = config;
   if (apiVersion !== apiVersionOf(kind) || name !== kind.kind) {
     throw badRequest(`invalid object type: ${kindText(apiVersion, name)}`);
   }
-  if (metadata !== undefined && metadata !== null && !isMap(metadata)) {
+  if (metadata !== undefined && metadata !== null && !isRecord(metadata)) {
     throw typedError(kind, config, '.metadata: expected map');
   }
-  if (isMap(metadata) && metadata['managedFields'] !== undefined && metadata['managedFields'] !== null) {
+  if (isRecord(metadata) && metadata['managedFields'] !== undefined && metadata['managedFields'] !== null) {
     throw badRequest('metadata.managedFields must be nil');
   }
   return { ...config, metadata: metadata ?? {} } as unknown as KubeObject;

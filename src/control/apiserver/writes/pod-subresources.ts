@@ -10,6 +10,7 @@ import type { Eviction, PodDisruptionBudget } from '../../../api/types/policy-v1
 import type { ObjectKey } from '../../../store/object-store.js';
 import { attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
 import { checkPreconditions, deleteParameters, deletePresent } from './delete.js';
+import { isReady } from '../../../api/readiness.js';
 
 const CREATED = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 };
 
@@ -95,9 +96,6 @@ export function bindPod(context: WriteContext): Outcome {
   if (!request.dryRun) transaction.put(key, bound as KubeObject);
   return { code: 201, body: CREATED };
 }
-
-const isReady = (pod: Pod) =>
-  pod.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
 
 /** Granted evictions of one budget whose pods are not gone yet, at most. */
 const MAX_DISRUPTED_PODS = 2_000;

@@ -13,6 +13,7 @@ import { inUseName, isForOneNode } from '../../../api/storage/attachments.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { VolumeAttachment } from '../../../api/types/storage-v1.js';
+import { isReady } from '../../../api/readiness.js';
 
 export interface AttachPlan {
   readonly attach: readonly string[];
@@ -38,8 +39,7 @@ export function isUnmounting(volume: PersistentVolume | undefined, node: Node | 
   const csi = volume?.spec?.csi;
   if (!csi || isForOneNode(volume) || !node?.status?.volumesInUse?.includes(inUseName(csi.driver, csi.volumeHandle)))
     return false;
-  const isReady = node.status.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True');
-  return isReady === true || waitedMs < UNMOUNT_WAIT_MS;
+  return isReady(node) || waitedMs < UNMOUNT_WAIT_MS;
 }
 
 /**

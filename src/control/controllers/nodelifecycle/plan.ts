@@ -1,6 +1,7 @@
 /** What a node's liveness and conditions mean for its status and taints. Pure. */
 import { rfc3339 } from '../../../base/clock.js';
 import type { Node, NodeCondition, NodeStatus, Pod, PodStatus, Taint } from '../../../api/types/core-v1.js';
+import { readyCondition } from '../../../api/readiness.js';
 
 export const UNREACHABLE = 'node.kubernetes.io/unreachable';
 export const NOT_READY = 'node.kubernetes.io/not-ready';
@@ -19,7 +20,7 @@ const PRESSURE: readonly (readonly [condition: string, taint: string])[] = [
 /** Conditions that nobody reports once the kubelet is gone. */
 const REPORTED_BY_KUBELET = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'] as const;
 
-export const readyOf = ({ status }: Node) => status?.conditions?.find(({ type }) => type === 'Ready')?.status;
+export const readyOf = (node: Node) => readyCondition(node)?.status;
 
 /** The status of a node that does not answer; undefined when it says so already. */
 export function unknownStatus({ status }: Node, nowMs: number): NodeStatus | undefined {

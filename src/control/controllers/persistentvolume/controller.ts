@@ -26,6 +26,7 @@ import { bindClaim, bindVolume, setPhase, unbind } from './binding.js';
 import { planClaim, type ClaimStep, type ClaimView, type Said } from './claim-plan.js';
 import { STORAGE_CLASSES } from './classes.js';
 import { planVolume } from './volume-plan.js';
+import { isReady } from '../../../api/readiness.js';
 
 const CLASSES_KEY = 'classes';
 const CLAIM = 'claim ';
@@ -255,6 +256,4 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   return controller;
 }
 
-const isFit = ({ spec, status }: Node): boolean =>
-  !spec?.unschedulable &&
-  status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true;
+const isFit = (node: Node): boolean => !node.spec?.unschedulable && isReady(node);

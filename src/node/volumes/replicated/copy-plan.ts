@@ -1,5 +1,6 @@
 /** Which machines get copies of a volume. Pure. */
 import type { Node } from '../../../api/types/core-v1.js';
+import { isReady, readyCondition } from '../../../api/readiness.js';
 
 export interface CopyPlan {
   /** Machines to send to now: all that live, and new ones in place of those given up. */
@@ -62,10 +63,7 @@ export const lastCopiesAfter = (plan: CopyPlan, reached: readonly string[]): str
 export const isAway = (node: Node | undefined, ms: number, nowMs: number): boolean =>
   !isReady(node) && awayMs(node, nowMs) >= ms;
 
-const readyOf = (node: Node | undefined) => node?.status?.conditions?.find(({ type }) => type === 'Ready');
-const isReady = (node: Node | undefined) => readyOf(node)?.status === 'True';
-
 function awayMs(node: Node | undefined, nowMs: number): number {
-  const since = readyOf(node)?.lastTransitionTime;
+  const since = readyCondition(node)?.lastTransitionTime;
   return since ? nowMs - Date.parse(since) : Number.POSITIVE_INFINITY;
 }

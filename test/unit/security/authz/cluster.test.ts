@@ -3,7 +3,7 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { createClusterAuthorization } from '../../../../src/security/authz/cluster-authorizer.js';
-import { StoreFollower } from '../../../../src/store/follower.js';
+import { ResourceObserver } from '../../../../src/store/resource-observer.js';
 import { MemoryStore } from '../../../../src/testing/memory-store.js';
 
 const GROUP = 'rbac.authorization.k8s.io';
@@ -23,7 +23,7 @@ describe('the authorization of a cluster', () => {
       },
     });
     const { authorizer, followed } = createClusterAuthorization(store);
-    const follower = new StoreFollower('authorization', store, followed, silentLogger);
+    const follower = new ResourceObserver('authorization', store, followed, silentLogger);
     await follower.start();
     let id = 0;
     const write = (resource: string, name: string, rest?: object) =>

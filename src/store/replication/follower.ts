@@ -1,7 +1,7 @@
 /** Obeying a sequencer: takes its views and frames, tells how far they are on disk, and is brought over when on another line. */
 import { samePosition, type Epoch, type Position } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
-import type { Allegiance } from './allegiance.js';
+import type { ElectionState } from './election-state.js';
 import type { ReplicaContext } from './context.js';
 import type { Message, SyncMessage } from './messages.js';
 import { readFrame } from './storage.js';
@@ -9,23 +9,23 @@ import { SyncClient } from './sync-client.js';
 import type { View } from './view.js';
 import { commonUntil } from './watermark.js';
 
-export class Following {
+export class Follower {
   private readonly syncClient: SyncClient;
 
   constructor(
     private readonly context: ReplicaContext,
-    private readonly allegiance: Allegiance,
+    private readonly electionState: ElectionState,
   ) {
     const { self, storage } = context;
     this.syncClient = new SyncClient(
       context,
-      () => allegiance.formerVoters.flatMap((peer) => context.nameOf(peer) ?? []),
+      () => electionState.formerVoters.flatMap((peer) => context.nameOf(peer) ?? []),
       () => {
-        const voters = (allegiance.followedView?.voters ?? []).filter((peer) => peer !== self);
+        const voters = (electionState.followedView?.voters ?? []).filter((peer) => peer !== self);
         return commonUntil(storage.current.contacts ?? {}, voters);
       },
       (from, position) => this.onInstalled(from, position),
-      (error) => allegiance.fail(error),
+      (error) => electionState.fail(error),
     );
   }
 
@@ -36,44 +36,44 @@ export class Following {
 
   /** Gives a sequencer up that died, gave up itself, or never came. */
   checkLeader(): void {
-    const { allegiance, context } = this;
-    const { following, followedView } = allegiance;
-    const waited = context.clock.monotonicMs() - allegiance.idleSinceMs;
+    const { electionState, context } = this;
+    const { following, followedView } = electionState;
+    const waited = context.clock.monotonicMs() - electionState.idleSinceMs;
     const lost = !context.alive().includes(following);
-    const state = allegiance.peerStates.get(following);
+    const state = electionState.peerStates.get(following);
     const gaveUp = followedView !== undefined && state !== undefined && state.leader !== following;
-    if (lost || gaveUp) allegiance.becomeIdle(lost ? 'the sequencer is gone' : 'the sequencer gave up');
+    if (lost || gaveUp) electionState.becomeIdle(lost ? 'the sequencer is gone' : 'the sequencer gave up');
     else if (!followedView && waited > context.options.inviteMs) {
-      allegiance.becomeIdle('the promised view did not come');
+      electionState.becomeIdle('the promised view did not come');
     }
   }
 
   onView(from: string, view: View, commit: Revision): void {
-    const { allegiance } = this;
-    if (!allegiance.follows(from, view.epoch)) {
+    const { electionState } = this;
+    if (!electionState.follows(from, view.epoch)) {
       this.nack(from, view.epoch);
       return;
     }
-    if (allegiance.onLine) this.commit(commit);
-    if (allegiance.followedView && allegiance.followedView.version >= view.version) return;
-    allegiance.followedView = view;
-    allegiance.tookView(view);
+    if (electionState.onLine) this.commit(commit);
+    if (electionState.followedView && electionState.followedView.version >= view.version) return;
+    electionState.followedView = view;
+    electionState.tookView(view);
   }
 
   onAppend(from: string, { epoch, previous, frame: bytes, commit }: Message & { t: 'append' }): void {
-    const { context, allegiance } = this;
+    const { context, electionState } = this;
     const { state } = context;
-    if (!allegiance.follows(from, epoch)) {
+    if (!electionState.follows(from, epoch)) {
       this.nack(from, epoch);
       return;
     }
     if (!samePosition(previous, state.head)) {
       // A repetition of what is here already needs no second answer than where we are.
-      if (state.log.has(previous) && allegiance.onLine) this.acknowledge(from, epoch);
+      if (state.log.has(previous) && electionState.onLine) this.acknowledge(from, epoch);
       else this.nack(from, epoch);
       return;
     }
-    allegiance.reachLine();
+    electionState.reachLine();
     if (!bytes) {
       this.commit(commit);
       this.acknowledge(from, epoch);
@@ -95,7 +95,7 @@ export class Following {
   }
 
   onCommit(from: string, epoch: Epoch, revision: Revision): void {
-    if (this.allegiance.follows(from, epoch) && this.allegiance.onLine) this.context.state.commitUpTo(revision);
+    if (this.electionState.follows(from, epoch) && this.electionState.onLine) this.context.state.commitUpTo(revision);
   }
 
   onSync(from: string, message: SyncMessage): void {
@@ -109,8 +109,8 @@ export class Following {
   }
 
   private nack(to: string, epoch: Epoch): void {
-    const { promised } = this.allegiance;
-    this.context.send(to, { t: 'nack', epoch, promised, state: this.allegiance.peerState() });
+    const { promised } = this.electionState;
+    this.context.send(to, { t: 'nack', epoch, promised, state: this.electionState.peerState() });
   }
 
   private acknowledge(to: string, epoch: Epoch): void {
@@ -123,10 +123,10 @@ export class Following {
   }
 
   private onInstalled(from: string, position: Position): void {
-    const { allegiance } = this;
-    if (allegiance.mode !== 'following' || allegiance.following !== from) return;
-    allegiance.reachLine();
-    this.context.send(from, { t: 'ack', epoch: allegiance.promised, position });
-    allegiance.broadcastState();
+    const { electionState } = this;
+    if (electionState.mode !== 'following' || electionState.following !== from) return;
+    electionState.reachLine();
+    this.context.send(from, { t: 'ack', epoch: electionState.promised, position });
+    electionState.broadcastState();
   }
 }

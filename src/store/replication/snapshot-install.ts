@@ -12,12 +12,12 @@ import { unsealed } from '../log-entry.js';
 import type { ObjectHistory } from '../object-history.js';
 import type { Revision } from '../object-store.js';
 import type { ObjectTable } from '../object-table.js';
-import { isLive, Shelf, unpacked, type HeldRecord, type PackedRecords } from '../resting-record.js';
+import { isLive, RecordPacker, unpacked, type HeldRecord, type PackedRecords } from '../packed-record.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { TableContents } from '../table-contents.js';
 import { recordWrite, type ReplicaStorage } from './storage.js';
 
-export interface InstallationDeps {
+export interface SnapshotInstallDeps {
   readonly storage: ReplicaStorage;
   readonly history: ObjectHistory;
   readonly clock: Clock;
@@ -29,7 +29,7 @@ interface Past {
   readonly revision: Revision;
 }
 
-export class Installation {
+export class SnapshotInstall {
   /** Records of a peer that is not empty; an empty one's are in its contents at once. */
   private readonly received = new Map<string, HeldRecord>();
   private readonly absent = new Set<string>();
@@ -41,11 +41,11 @@ export class Installation {
   /** With what was received, once that is prepared. */
   private history: ObjectHistory | undefined;
   private begun = false;
-  private readonly shelf = new Shelf();
+  private readonly shelf = new RecordPacker();
   private readonly slices: WorkSlices;
 
   constructor(
-    private readonly deps: InstallationDeps,
+    private readonly deps: SnapshotInstallDeps,
     private readonly isEmpty: boolean,
     /** Records handled in one go. */
     private readonly slice: number,

@@ -8,18 +8,18 @@ import type { PeerId } from '../transport.js';
 import { hostPortOf, parseHostPort, tcpMultiaddr } from './address.js';
 import { meshKeysOf, type MeshSecret } from './identity.js';
 
-export interface LinkSearchOptions {
+export interface MdnsDiscoveryOptions {
   readonly clusterSecret: MeshSecret;
   readonly logger: () => ComponentLogger;
   readonly self: () => { readonly id: PeerId; readonly addresses: readonly string[] };
   readonly found: (id: PeerId, addresses: readonly string[]) => void;
 }
 
-export class LinkSearch {
+export class MdnsDiscovery {
   private running: (PeerDiscovery & Startable) | undefined;
   private settled: Promise<void> = Promise.resolve();
 
-  constructor(private readonly options: LinkSearchOptions) {}
+  constructor(private readonly options: MdnsDiscoveryOptions) {}
 
   /** Idempotent. A machine without a network that can do it looks in vain. */
   set(active: boolean): Promise<void> {

@@ -5,7 +5,7 @@ import type { KubeObject } from '../../../src/api/object.js';
 import type { InProcessClient } from '../../../src/control/apiserver/client.js';
 import { watchObjects } from '../../../src/control/apiserver/reads/object-watch.js';
 import { parseSelection } from '../../../src/control/apiserver/reads/selection.js';
-import { StoreFollower, type FollowedResource } from '../../../src/store/follower.js';
+import { ResourceObserver, type ObservedResource } from '../../../src/store/resource-observer.js';
 import type { MemoryStore } from '../../../src/testing/memory-store.js';
 import { setUp } from '../control/apiserver/setup.js';
 
@@ -20,7 +20,7 @@ describe('what follows the store', () => {
   });
 
   /** An index that cannot take the object `bad`. */
-  const indexOf = (names: Set<string>): FollowedResource => {
+  const indexOf = (names: Set<string>): ObservedResource => {
     const add = ({ metadata: { name = '' } }: KubeObject) => {
       if (name === 'bad') throw new TypeError('what is this?');
       names.add(name);
@@ -39,7 +39,7 @@ describe('what follows the store', () => {
   it('leaves out what an index cannot take, and nothing else', async () => {
     for (const name of ['a', 'bad', 'c']) await create(name);
     const names = new Set<string>();
-    const follower = new StoreFollower('test', store, [indexOf(names)], silentLogger);
+    const follower = new ResourceObserver('test', store, [indexOf(names)], silentLogger);
     await follower.start();
     assert.deepEqual([...names], ['a', 'c']);
     await client.patch(CONFIGMAPS, 'default', 'bad', 'merge', { data: { more: 'yes' } });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/log.js';
 import type { AddressBookEntry } from '../../../src/p2p/libp2p/admission.js';
-import { BookKeeper } from '../../../src/p2p/libp2p/book-keeper.js';
+import { AddressBookWriter } from '../../../src/p2p/libp2p/address-book-writer.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 
 const entry = (id: string) => ({ id, addresses: [`${id}:7443`] });
@@ -16,7 +16,7 @@ function keeperOf(held: readonly string[], knownBefore: readonly string[] = []) 
     return Promise.resolve();
   };
   const book = { load: () => Promise.resolve(held.map(entry)), save };
-  const keeper = new BookKeeper({ clock, log: silentLogger }, book, () => known);
+  const keeper = new AddressBookWriter({ clock, log: silentLogger }, book, () => known);
   const learn = (one: AddressBookEntry) => {
     known.push(one);
     keeper.changed();

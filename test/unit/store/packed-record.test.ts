@@ -3,7 +3,14 @@ import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
 import { pack, UnreadableData } from '../../../src/store/log-entry.js';
 import { headOf } from '../../../src/store/record-head.js';
 import { afterDelete, afterPut, deepFreeze, encodeRecord, type ObjectRecord } from '../../../src/store/record.js';
-import { encodeHeld, isLive, recordOf, RestingRecord, Shelf, unpacked } from '../../../src/store/resting-record.js';
+import {
+  encodeHeld,
+  isLive,
+  recordOf,
+  PackedRecord,
+  RecordPacker,
+  unpacked,
+} from '../../../src/store/packed-record.js';
 import { StampClock } from '../../../src/store/stamp.js';
 import { TableContents } from '../../../src/store/table-contents.js';
 
@@ -42,8 +49,8 @@ describe('the head of a record', () => {
 describe('a record at rest', () => {
   it('says what was encoded, and is sent on as it came', () => {
     const whole = record('a', 7);
-    const held = new Shelf().put(encodeRecord(whole));
-    assert.ok(held instanceof RestingRecord);
+    const held = new RecordPacker().put(encodeRecord(whole));
+    assert.ok(held instanceof PackedRecord);
     const { key, revision, version } = held;
     assert.deepEqual({ key, revision, version }, { key: whole.key, revision: 7, version: whole.version });
     assert.deepEqual(Buffer.from(encodeHeld(held)), Buffer.from(encodeRecord(whole)));
@@ -55,7 +62,7 @@ describe('a record at rest', () => {
 
   it('is the same among many, in whatever order they are read', () => {
     const whole = Array.from({ length: 100 }, (_, i) => record(`n${(i * 37) % 100}`, i + 1));
-    const shelf = new Shelf();
+    const shelf = new RecordPacker();
     const held = whole.map((one) => shelf.put(encodeRecord(one)));
     for (let i = 0; i < 100; i++) {
       const at = (i * 61) % 100;
@@ -66,19 +73,19 @@ describe('a record at rest', () => {
 
   it('goes to a peer with all that it is packed with, as long as they rest, and from there to the next', () => {
     const whole = Array.from({ length: 20 }, (_, i) => record(`n${i}`, i + 1));
-    const shelf = new Shelf();
+    const shelf = new RecordPacker();
     let held = whole.map((one) => shelf.put(encodeRecord(one)));
-    const packAt = (at: number) => (held[at] as RestingRecord).packWith((place) => held[at + place], 1);
+    const packAt = (at: number) => (held[at] as PackedRecord).packWith((place) => held[at + place], 1);
     for (let hop = 0; hop < 2; hop++) {
       const pack = packAt(0);
       assert.ok(pack);
       assert.deepEqual([packAt(1), packAt(held.length - 1)], [undefined, undefined]);
       assert.equal(
-        (held[0] as RestingRecord).packWith((place) => held[place + 1], 1),
+        (held[0] as PackedRecord).packWith((place) => held[place + 1], 1),
         undefined,
       );
       assert.equal(
-        (held[0] as RestingRecord).packWith((place) => held[place], 2),
+        (held[0] as PackedRecord).packWith((place) => held[place], 2),
         undefined,
       );
       const there = unpacked(pack);
@@ -87,7 +94,7 @@ describe('a record at rest', () => {
         whole.slice(0, 16).map((one) => Buffer.from(encodeRecord(one))),
       );
       held = there.map(([one]) => one);
-      if (hop === 0) held.push(...whole.slice(16, 17).map((one) => new Shelf().put(encodeRecord(one))));
+      if (hop === 0) held.push(...whole.slice(16, 17).map((one) => new RecordPacker().put(encodeRecord(one))));
     }
     assert.deepEqual(recordOf(held[3]!), whole[3]);
     assert.equal(packAt(0), undefined);
@@ -95,17 +102,17 @@ describe('a record at rest', () => {
 
   it('is none of what was deleted or damaged', () => {
     const tombstone = afterDelete(record('a', 1), 2, stamps.next());
-    const held = new Shelf().put(encodeRecord(tombstone));
+    const held = new RecordPacker().put(encodeRecord(tombstone));
     assert.deepEqual(held, tombstone);
     assert.equal(isLive(held), false);
     const bytes = encodeRecord(record('a', 1));
     bytes[bytes.length - 1] = (bytes.at(-1) ?? 0) ^ 1;
-    assert.throws(() => new Shelf().put(bytes), UnreadableData);
+    assert.throws(() => new RecordPacker().put(bytes), UnreadableData);
   });
 
   it('is found, listed, compared and replaced as any other', async () => {
     const records = ['b', 'a', 'c'].map((name, i) => record(name, i + 1));
-    const shelf = new Shelf();
+    const shelf = new RecordPacker();
     const [usual, rested] = [new TableContents(), new TableContents()];
     for (const one of records) {
       usual.place(one);

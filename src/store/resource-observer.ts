@@ -9,7 +9,7 @@ import { errorText, type Logger } from '../base/log.js';
 import type { KubeObject } from '../api/object.js';
 import { keyString, type ObjectReader, type StoreEvent } from './object-store.js';
 
-export interface FollowedResource {
+export interface ObservedResource {
   readonly group: string;
   readonly resource: string;
   /** The complete state; what was known before is void. */
@@ -18,14 +18,14 @@ export interface FollowedResource {
   changed(event: StoreEvent): void;
 }
 
-export class StoreFollower implements Service {
-  private readonly cancels = new Map<FollowedResource, () => void>();
+export class ResourceObserver implements Service {
+  private readonly cancels = new Map<ObservedResource, () => void>();
   private stopped = false;
 
   constructor(
     readonly name: string,
     private readonly store: ObjectReader,
-    private readonly resources: readonly FollowedResource[],
+    private readonly resources: readonly ObservedResource[],
     private readonly log: Logger,
   ) {}
 
@@ -41,7 +41,7 @@ export class StoreFollower implements Service {
     return Promise.resolve();
   }
 
-  private follow(followed: FollowedResource): void {
+  private follow(followed: ObservedResource): void {
     if (this.stopped) return;
     const { group, resource } = followed;
     this.reset(followed, this.store.list(group, resource));
@@ -54,7 +54,7 @@ export class StoreFollower implements Service {
     });
     this.cancels.set(followed, cancel);
   }
-  private reset(followed: FollowedResource, objects: readonly KubeObject[]): void {
+  private reset(followed: ObservedResource, objects: readonly KubeObject[]): void {
     try {
       followed.reset(objects);
     } catch {
@@ -70,7 +70,7 @@ export class StoreFollower implements Service {
     }
   }
 
-  private change(followed: FollowedResource, event: StoreEvent): void {
+  private change(followed: ObservedResource, event: StoreEvent): void {
     try {
       followed.changed(event);
     } catch (error) {

@@ -4,7 +4,7 @@
  */
 import type { SyncMessage } from './messages.js';
 
-export class Turns {
+export class SyncSequence {
   private said = 0;
   private heard = 0;
 

@@ -19,7 +19,7 @@ const REFUSED = 0;
 /** How long a connection is kept for the other side to read why it is refused, in milliseconds. */
 const REFUSAL_MS = 500;
 
-export class Reception {
+export class Handshake {
   /** Connections that have not finished their hello, with the end of their patience. */
   private readonly pending = new Map<string, () => void>();
   private readonly refused: Refusals;

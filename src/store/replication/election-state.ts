@@ -11,24 +11,24 @@
  */
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
 import type { ReplicaContext } from './context.js';
-import type { Reign } from './reign.js';
+import type { LeaderTerm } from './leader-term.js';
 import { isRevoked } from './revoked-peer.js';
 import type { Component, PeerState, RoleHolder, View } from './view.js';
 
 export type ReplicaMode = 'idle' | 'candidate' | 'leading' | 'following';
 
-export interface AllegianceEvents {
+export interface ElectionStateEvents {
   /** The mode that the peer is in ends: what belongs to it means nothing any more. */
   onLeave(): void;
   /** The view changed, or there is none any more. */
   onView(): void;
-  /** There is a sequencer to ask: see {@link Allegiance.answering}. */
+  /** There is a sequencer to ask: see {@link ElectionState.answering}. */
   onSequencer(): void;
   /** The disk failed. */
   onFailure(error: unknown): void;
 }
 
-export class Allegiance {
+export class ElectionState {
   mode: ReplicaMode = 'idle';
   /** The highest epoch this peer promised to obey; lower ones are refused. */
   promised: Epoch = NO_EPOCH;
@@ -37,7 +37,7 @@ export class Allegiance {
   following = '';
   private isOnLine = false;
   /** Set while this peer is the sequencer. */
-  reign: Reign | undefined;
+  term: LeaderTerm | undefined;
   /** Of the sequencer that is followed. */
   followedView: View | undefined;
   /** Who was in step with this peer before it came to the group it is in. */
@@ -60,7 +60,7 @@ export class Allegiance {
     private readonly context: ReplicaContext,
     /** An empty replica may found the state. */
     public mayFound: boolean,
-    private readonly events: AllegianceEvents,
+    private readonly events: ElectionStateEvents,
   ) {}
 
   /** Takes up what the disk says of earlier runs. */
@@ -72,7 +72,7 @@ export class Allegiance {
 
   /** The view this peer takes part in; undefined while it has no sequencer. */
   get view(): View | undefined {
-    return this.mode === 'leading' ? this.reign?.view : this.followedView;
+    return this.mode === 'leading' ? this.term?.view : this.followedView;
   }
 
   /** The sequencer's peer id; empty without one. */
@@ -93,12 +93,12 @@ export class Allegiance {
   }
 
   /**
-   * The reign that this peer's requests go to, led by `leader`; undefined while there is none. While this peer is brought over to a
+   * The term that this peer's requests go to, led by `leader`; undefined while there is none. While this peer is brought over to a
    * line it asks nothing: a sequencer does not know yet what was acknowledged here, nor does this peer show what it would
    * answer.
    */
   get answering(): Epoch | undefined {
-    if (this.mode === 'leading') return this.reign?.epoch;
+    if (this.mode === 'leading') return this.term?.epoch;
     return this.isOnLine ? this.promised : undefined;
   }
 

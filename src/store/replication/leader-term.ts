@@ -1,5 +1,5 @@
 /**
- * The sequencer at work: one reign is one epoch. Its members promised to follow it; its voters are those whose log is on
+ * The sequencer at work: one term is one epoch. Its members promised to follow it; its voters are those whose log is on
  * its line, and a write is acknowledged when the configured share of them has it on disk. Dead members leave at once
  * (whoever is left goes on); peers whose log is on another line are brought over by a synchronisation first and vote
  * afterwards.
@@ -25,10 +25,10 @@ import {
   REGISTRY_KEY,
   REGISTRY_OBJECT,
   type PeerRegistry,
-  type Standing,
+  type MajorityStanding,
 } from './peer-registry.js';
 import { isRevoked } from './revoked-peer.js';
-import { ReignOver, Waiters } from './waiters.js';
+import { TermEnded, Waiters } from './waiters.js';
 import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
 import { acknowledgers, assignRoles, quorum, type PeerState, type RoleHolder, type View } from './view.js';
 
@@ -38,18 +38,18 @@ import { acknowledgers, assignRoles, quorum, type PeerState, type RoleHolder, ty
  */
 const UNSEEN_TAIL = 2 ** 20;
 /**
- * Up to so many more are left out then, at random: two parts of a split that both begin a reign give out different numbers, so that after
- * the merge a watch that comes with a number of the lost line is seen to. 53 bits last for 2^23 such reigns.
+ * Up to so many more are left out then, at random: two parts of a split that both begin a term give out different numbers, so that after
+ * the merge a watch that comes with a number of the lost line is seen to. 53 bits last for 2^23 such terms.
  */
 const UNSEEN_SPREAD = 2 ** 30;
 
-export interface ReignEvents extends Omit<FeedEvents, 'onOutrun'> {
+export interface LeaderTermEvents extends Omit<FeedEvents, 'onOutrun'> {
   onView(view: View): void;
   /** A member does not follow this epoch. */
   onUnfollowed(peer: string, promised: Epoch, state: PeerState): void;
 }
 
-export class Reign {
+export class LeaderTerm {
   private current: View;
   private readonly feeds: Feeds;
   private readonly waiters = new Waiters();
@@ -58,7 +58,7 @@ export class Reign {
   /** The registry that needed no next step when it was last looked at, with the view of then. */
   private tended: PeerRegistry | undefined;
   private readonly conflicts: ConflictLog;
-  private stood: Standing | undefined;
+  private stood: MajorityStanding | undefined;
   private over = false;
 
   constructor(
@@ -66,7 +66,7 @@ export class Reign {
     readonly epoch: Epoch,
     heads: ReadonlyMap<string, Position>,
     rolesBefore: Readonly<Record<string, RoleHolder>>,
-    private readonly events: ReignEvents,
+    private readonly events: LeaderTermEvents,
     /** All roles get a new epoch, sticky holders too: another group may have given out the same numbers. */
     renewRoles = false,
   ) {
@@ -99,11 +99,11 @@ export class Reign {
   }
 
   /** Reads are answered only once the reign's first frame is acknowledged: before, older writes could be missing. */
-  private reignRevision: Revision = 0;
+  private termStartRevision: Revision = 0;
 
   start(): void {
-    this.reignRevision = this.writer.next;
-    this.writer.writeReign();
+    this.termStartRevision = this.writer.next;
+    this.writer.writeTermStart();
     // In the first frame: who has any of this line knows of the registry.
     this.writeRegistry();
     this.announce();
@@ -120,7 +120,7 @@ export class Reign {
     return this.writer.get(REGISTRY_KEY) as PeerRegistry | undefined;
   }
 
-  get standing(): Standing {
+  get standing(): MajorityStanding {
     const { voters } = this.current;
     if (this.stood?.voters === voters) return this.stood;
     const majorityRevision = () => this.majorityRevision;
@@ -136,16 +136,16 @@ export class Reign {
   }
 
   /**
-   * The newest state says that this peer was removed: what this reign began is completed, and nothing else is answered. Not even from
+   * The newest state says that this peer was removed: what this term began is completed, and nothing else is answered. Not even from
    * the log: alone, this peer brings to an end what the others may never have had.
    */
   private get isLast(): boolean {
     return isRevoked(this.writer, this.context.self);
   }
 
-  /** Executes a request, once, and resolves when its answer may be given. Rejects with {@link ReignOver}. */
+  /** Executes a request, once, and resolves when its answer may be given. Rejects with {@link TermEnded}. */
   submit(id: string, request: unknown): Promise<Answer> {
-    if (this.isLast) return Promise.reject(new ReignOver());
+    if (this.isLast) return Promise.reject(new TermEnded());
     return this.executions.submit(id, request);
   }
 
@@ -154,16 +154,16 @@ export class Reign {
     this.feeds.tell(this.context.state.applied.revision, peer);
   }
 
-  /** The newest acknowledged revision, once this reign may speak for its group. */
+  /** The newest acknowledged revision, once this term may speak for its group. */
   async readRevision(): Promise<Revision> {
-    if (this.isLast) throw new ReignOver();
-    await this.acknowledged(this.reignRevision);
+    if (this.isLast) throw new TermEnded();
+    await this.acknowledged(this.termStartRevision);
     return this.context.state.applied.revision;
   }
 
-  /** What may be called certain in this reign is what came after a majority had noted its epoch. */
+  /** What may be called certain in this term is what came after a majority had noted its epoch. */
   private byMajority(revision: Revision): Promise<boolean> {
-    if (this.over) return Promise.reject(new ReignOver());
+    if (this.over) return Promise.reject(new TermEnded());
     const { registry } = this;
     if (!registry || !sameEpoch(registry.epoch, this.epoch)) return Promise.resolve(false);
     if (!holdsMajority(registry, this.current.voters)) return Promise.resolve(false);
@@ -197,7 +197,7 @@ export class Reign {
 
   /** Level-triggered: writes the next step of the registry, if there is one. */
   private tendRegistry(): void {
-    if (!this.over && this.reignRevision > 0 && this.writeRegistry()) this.writer.flush();
+    if (!this.over && this.termStartRevision > 0 && this.writeRegistry()) this.writer.flush();
   }
 
   private writeRegistry(): boolean {
@@ -241,7 +241,7 @@ export class Reign {
     // Those that the newcomer kept count too.
     if (reports.length > 0 || records.some(({ key }) => key.startsWith(CONFLICT_KIND))) this.note(reports);
     // Nothing to write, but the newcomer has seen higher revisions than were given out here.
-    if (writer.newest < writer.next - 1) writer.writeReign();
+    if (writer.newest < writer.next - 1) writer.writeTermStart();
     const { newest } = writer;
     // Given on another history line, whose revisions mean nothing here: certain when what they tell of is.
     const unknown = replies.filter(({ id }) => !state.replies.to(id));
@@ -330,7 +330,7 @@ export class Reign {
     this.feeds.probe(all);
   }
 
-  /** Ends the reign: whoever waits has to ask the next sequencer. What is in the log stays there. */
+  /** Ends the term: whoever waits has to ask the next sequencer. What is in the log stays there. */
   stop(): void {
     this.over = true;
     this.writer.stop();
@@ -349,7 +349,7 @@ export class Reign {
     if (revision <= state.applied.revision) return;
     this.writer.commit(revision);
     // A frame that goes out now, or in a moment, tells what is acknowledged; whoever gets none is told apart.
-    this.writer.flushInCompany();
+    this.writer.flushWhenBatchIsFull();
     if (!this.writer.isGathering) this.feeds.tell(revision);
     this.waiters.acknowledge(revision);
   }
@@ -364,7 +364,7 @@ export class Reign {
     const sorted = [...new Set(members)].toSorted();
     const voters = sorted.filter((peer) => peer === self || this.feeds.matchOf(peer));
     const version = this.current.version + 1;
-    // Unique along this line of views: the epoch rises with every reign, the version within it.
+    // Unique along this line of views: the epoch rises with every term, the version within it.
     const roleEpoch = this.epoch.n * 65_536 + version;
     const able = voters.filter((peer) => !this.context.isWitness(peer));
     const assigned = assignRoles(options.roles, self, able, this.current.roles, roleEpoch);

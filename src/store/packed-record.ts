@@ -87,7 +87,7 @@ class Pack {
 /** Whoever lists goes from one to the next. */
 let lastOpened: { readonly pack: Pack; readonly bytes: Uint8Array } | undefined;
 
-export class RestingRecord {
+export class PackedRecord {
   private record: ObjectRecord | undefined;
 
   constructor(
@@ -115,7 +115,7 @@ export class RestingRecord {
     if (!pack || this.place > 0) return undefined;
     for (let place = 1; place < pack.size; place++) {
       const other = next(place);
-      if (!(other instanceof RestingRecord) || other.pack !== pack || other.place !== place) return undefined;
+      if (!(other instanceof PackedRecord) || other.pack !== pack || other.place !== place) return undefined;
     }
     return pack.packedIn(format);
   }
@@ -128,21 +128,21 @@ export class RestingRecord {
 }
 
 /** A record as a table holds it. Key, revision and version are there without reading it. */
-export type HeldRecord = ObjectRecord | RestingRecord;
+export type HeldRecord = ObjectRecord | PackedRecord;
 
-export const recordOf = (held: HeldRecord): ObjectRecord => (held instanceof RestingRecord ? held.read() : held);
+export const recordOf = (held: HeldRecord): ObjectRecord => (held instanceof PackedRecord ? held.read() : held);
 
 /** Whether it is an object's, and no tombstone. */
-export const isLive = (held: HeldRecord): boolean => held instanceof RestingRecord || held.value !== undefined;
+export const isLive = (held: HeldRecord): boolean => held instanceof PackedRecord || held.value !== undefined;
 
 /** As `encodeRecord` has it. */
 export const encodeHeld = (held: HeldRecord, format: number = FIRST_FORMAT): Uint8Array =>
-  held instanceof RestingRecord
+  held instanceof PackedRecord
     ? (held.encodedIn(format) ?? encodeRecord(held.read(), format))
     : encodeRecord(held, format);
 
 /** Takes encoded records, one after the other. */
-export class Shelf {
+export class RecordPacker {
   private pack = new Pack();
 
   /** The record of which these are the bytes, unread if it is an object's. Throws `UnreadableData`. */
@@ -174,5 +174,5 @@ function held(encoded: Uint8Array, known: VersionRange | undefined, place: () =>
     if (!record.value) return record;
   }
   const { key, revision, version } = head ?? decodeRecord(encoded, known);
-  return new RestingRecord(key, revision, version, ...place());
+  return new PackedRecord(key, revision, version, ...place());
 }

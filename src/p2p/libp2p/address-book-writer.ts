@@ -8,7 +8,7 @@ const DELAY_MS = 1_000;
 /** After a save that failed, in milliseconds. */
 const RETRY_MS = 30_000;
 
-export class BookKeeper {
+export class AddressBookWriter {
   /** What the book holds, as text. */
   private held = '';
   private isOpen = false;

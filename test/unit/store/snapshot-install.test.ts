@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
 import { afterPut, deepFreeze, encodeRecord, type ObjectRecord } from '../../../src/store/record.js';
-import { encodeHeld, RestingRecord, Shelf, type PackedRecords } from '../../../src/store/resting-record.js';
+import { encodeHeld, PackedRecord, RecordPacker, type PackedRecords } from '../../../src/store/packed-record.js';
 import { ReplicaState } from '../../../src/store/replication/replica-state.js';
 import { ReplicaStorage } from '../../../src/store/replication/storage.js';
 import { StampClock } from '../../../src/store/stamp.js';
@@ -63,12 +63,12 @@ describe('a state that is taken over', () => {
   ): Promise<void> {
     const installation = state.beginInstallation(4);
     if (packed) {
-      const shelf = new Shelf();
+      const shelf = new RecordPacker();
       const held = given.map((record) => shelf.put(encodeRecord(record)));
       const packs: PackedRecords[] = [];
       for (let from = 0; from < held.length; from += packs.at(-1)?.ends.length ?? 0) {
         const first = held[from];
-        const pack = first instanceof RestingRecord ? first.packWith((place) => held[from + place], 1) : undefined;
+        const pack = first instanceof PackedRecord ? first.packWith((place) => held[from + place], 1) : undefined;
         if (!pack) break;
         packs.push(pack);
       }
