@@ -2,11 +2,10 @@
  * Parses request bodies: JSON and YAML with duplicate keys found (JSON.parse hides them), and protobuf. Limits on size
  * and depth hold before anything walks the value. Every failure is a 400 (or a 413 past the size limit).
  */
-import { parseDocument, visit, type Document } from 'yaml';
 import { decodeText } from '../base/text.js';
 import { badRequest, tooLarge, unsupportedMediaType } from './errors.js';
 import { decodeProtobufBody } from './protobuf/decode.js';
-import { nestsDeeperThan } from './yaml-depth.js';
+import { readYamlDocument } from './yaml-document.js';
 
 export interface BodyLimits {
   /** Bytes; upstream's limit is 3 MiB. */
@@ -48,10 +47,18 @@ interface Frame {
   at: string | number;
 }
 
-const pathOf = (frames: readonly Frame[], key: string) => {
+/** Repeated keys that are looked at: many of them can have the same path. */
+const MAX_REPEATS = 1000;
+/** Characters of a reported path. */
+const MAX_PATH = 1024;
+
+const pathOf = (frames: readonly Frame[]) => {
   let text = '';
-  for (const { at } of frames.slice(0, -1)) text += typeof at === 'number' ? `[${at}]` : text === '' ? at : `.${at}`;
-  return text === '' ? key : `${text}.${key}`;
+  for (const { at } of frames) {
+    text += typeof at === 'number' ? `[${at}]` : `${text === '' ? '' : '.'}${at.slice(0, MAX_PATH + 1)}`;
+    if (text.length > MAX_PATH) return `${text.slice(0, MAX_PATH)}...`;
+  }
+  return text;
 };
 
 /** The index of the quote that ends the string starting at `start`. */
@@ -101,7 +108,7 @@ function scanJson(text: string, maxDepth: number, onKey: OnKey): void {
         const raw = text.slice(start + 1, i);
         const key = raw.includes('\\') ? (JSON.parse(text.slice(start, i + 1)) as string) : raw;
         frame.at = key;
-        onKey(() => pathOf(frames, key), frame.keys.has(key));
+        onKey(() => pathOf(frames), frame.keys.has(key));
         frame.keys.add(key);
         break;
       }
@@ -112,8 +119,9 @@ function scanJson(text: string, maxDepth: number, onKey: OnKey): void {
 
 function duplicatesIn(json: string, maxDepth: number): string[] {
   const found = new Set<string>();
+  let repeats = 0;
   scanJson(json, maxDepth, (path, repeated) => {
-    if (repeated && found.size < MAX_DUPLICATES) found.add(`duplicate field "${path()}"`);
+    if (repeated && ++repeats <= MAX_REPEATS && found.size < MAX_DUPLICATES) found.add(`duplicate field "${path()}"`);
   });
   return [...found];
 }
@@ -134,18 +142,6 @@ function inexactIn(json: string): { inexact?: string } {
   return {};
 }
 
-function inexactInYaml(document: Document): { inexact?: string } {
-  let inexact: string | undefined;
-  visit(document, {
-    Scalar(_key, { value, source = '' }) {
-      if (typeof value !== 'number' || !/^-?\d{16,}$/.test(source) || !isInexact(source)) return undefined;
-      inexact = source;
-      return visit.BREAK;
-    },
-  });
-  return inexact === undefined ? {} : { inexact };
-}
-
 const UNKNOWN_FIELD = /^unknown field "(.*)"$/s;
 
 /**
@@ -157,7 +153,9 @@ export function strictFindings({ duplicates, json }: ParsedBody, unknown: readon
   if (json === undefined) return [...duplicates, ...unknown];
   const fields = unknown.flatMap((text) => UNKNOWN_FIELD.exec(text)?.[1] ?? []);
   const found = new Set<string>();
+  let repeats = 0;
   scanJson(json, Infinity, (pathOfKey, repeated) => {
+    if (found.size >= MAX_DUPLICATES || (repeated && ++repeats > MAX_REPEATS)) return;
     const path = pathOfKey();
     if (fields.includes(path)) found.add(`unknown field "${path}"`);
     // The decoder skips what is below an unknown field.
@@ -181,20 +179,7 @@ export function parseJsonBody(body: Uint8Array | string, limits: BodyLimits = DE
   return { value, duplicates: duplicatesIn(text, limits.maxDepth), json: text, ...inexactIn(text) };
 }
 
-/** Whether a YAML value can be JSON; throws a 400 otherwise. */
-function checkJson(value: unknown, depth: number): void {
-  if (depth < 0) throw badRequest('the request body is nested too deeply');
-  if (typeof value === 'number' && !Number.isFinite(value)) throw badRequest(`json: unsupported value: ${value}`);
-  if (typeof value !== 'object' || value === null) return;
-  const plain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
-  if (!plain) throw badRequest('yaml: the document has values that JSON cannot hold');
-  for (const item of Object.values(value)) checkJson(item, depth - 1);
-}
-
-/**
- * Parses a YAML body (one document) by the rules of kubectl: YAML 1.1 booleans and octals; timestamps and sexagesimals
- * stay strings. Aliases are limited, since they multiply.
- */
+/** Parses a YAML body: its first document. */
 export function parseYamlBody(body: Uint8Array | string, limits: BodyLimits = DEFAULT_BODY_LIMITS): ParsedBody {
   const text = typeof body === 'string' ? body : textOf(body, limits);
   if (text.length > limits.maxBytes) throw tooLarge(limits.maxBytes);
@@ -206,35 +191,12 @@ export function parseYamlBody(body: Uint8Array | string, limits: BodyLimits = DE
       // It may be a mapping in braces.
     }
   }
-  if (nestsDeeperThan(text, limits.maxDepth)) {
-    throw badRequest(`the request body is nested deeper than ${limits.maxDepth} levels`);
-  }
-  const document = parseDocument(text, {
-    version: '1.1',
-    uniqueKeys: true,
-    logLevel: 'silent',
-    customTags: (tags) =>
-      tags.filter(
-        (tag) =>
-          typeof tag === 'string' ||
-          (tag.tag !== 'tag:yaml.org,2002:timestamp' && !('format' in tag && tag.format === 'TIME')),
-      ),
+  let inexact: string | undefined;
+  const document = readYamlDocument(text, limits, (value, source) => {
+    if (/^-?\d{16,}$/.test(source) && isInexact(source)) inexact ??= source;
+    return value;
   });
-  const duplicates: string[] = [];
-  for (const error of document.errors) {
-    if (error.code !== 'DUPLICATE_KEY') throw badRequest(`error converting YAML to JSON: yaml: ${error.message}`);
-    const line = error.linePos?.[0].line;
-    const key = /^[^:]*/.exec(text.slice(error.pos[0]))?.[0].trim() ?? '';
-    duplicates.push(`yaml: unmarshal errors:\n  line ${line ?? 0}: key ${JSON.stringify(key)} already set in map`);
-  }
-  let value: unknown;
-  try {
-    value = document.toJS({ maxAliasCount: 100 });
-  } catch (error) {
-    throw badRequest(`error converting YAML to JSON: yaml: ${why(error)}`);
-  }
-  checkJson(value, limits.maxDepth);
-  return { value, duplicates, ...(LONG_NUMBER.test(text) ? inexactInYaml(document) : {}) };
+  return { ...document, ...(inexact === undefined ? {} : { inexact }) };
 }
 
 /** `application/json; charset=utf-8` -> `application/json`. */

@@ -53,15 +53,59 @@ export interface Status {
   code: number;
 }
 
+/** Errors quote their input, so these bound the size of an error response. Lengths are in characters. */
+const MAX_MESSAGE = 32 * 1024;
+const MAX_CAUSES = 100;
+const MAX_CAUSE_MESSAGE = 4 * 1024;
+const MAX_NAME = 1024;
+/** Of all causes together. */
+const MAX_CAUSES_LENGTH = 24 * 1024;
+
+/** Leaves out the middle: a message begins with what is wrong and ends with why. */
+function abridged(text: string, limit: number): string {
+  if (text.length <= limit) return text;
+  const half = Math.floor((limit - 40) / 2);
+  return `${text.slice(0, half)} [${text.length - 2 * half} characters omitted] ${text.slice(-half)}`;
+}
+
+/** As many causes from the start as fit the limits. */
+function firstCauses<T extends StatusCause>(causes: readonly T[]): T[] {
+  const kept: T[] = [];
+  let length = 0;
+  for (const cause of causes) {
+    if (kept.length === MAX_CAUSES || length > MAX_CAUSES_LENGTH) break;
+    const { field, message } = cause;
+    const short = {
+      ...cause,
+      ...(typeof message === 'string' ? { message: abridged(message, MAX_CAUSE_MESSAGE) } : {}),
+      ...(typeof field === 'string' ? { field: abridged(field, MAX_NAME) } : {}),
+    };
+    kept.push(short);
+    length += (short.field?.length ?? 0) + (short.message?.length ?? 0);
+  }
+  return kept;
+}
+
+const boundedDetails = (details: StatusDetails): StatusDetails => ({
+  ...details,
+  ...(typeof details.name === 'string' ? { name: abridged(details.name, MAX_NAME) } : {}),
+  ...(typeof details.group === 'string' ? { group: abridged(details.group, MAX_NAME) } : {}),
+  ...(typeof details.kind === 'string' ? { kind: abridged(details.kind, MAX_NAME) } : {}),
+  ...(Array.isArray(details.causes) ? { causes: firstCauses(details.causes.filter(Boolean)) } : {}),
+});
+
 export class ApiError extends Error {
+  readonly details: StatusDetails | undefined;
+
   constructor(
     readonly code: number,
     readonly reason: StatusReason,
     message: string,
-    readonly details?: StatusDetails,
+    details?: StatusDetails,
     options?: { cause?: unknown },
   ) {
-    super(message, options);
+    super(abridged(message, MAX_MESSAGE), options);
+    this.details = details && boundedDetails(details);
     this.name = 'ApiError';
   }
 
@@ -146,14 +190,16 @@ export interface FieldError {
 
 /** 422 with upstream's summary: one error inline, several in brackets. `kind` is the kind, e.g. `Pod`. */
 export function invalid(of: { group: string; kind: string }, name: string, errors: readonly FieldError[]): ApiError {
-  const texts = errors.map(({ field, message }) => `${field}: ${message}`);
+  const shown = firstCauses(errors);
+  const texts = shown.map(({ field, message }) => `${field}: ${message}`);
+  if (shown.length < errors.length) texts.push(`and ${errors.length - shown.length} more errors`);
   const summary = texts.length === 1 ? texts[0] : `[${texts.join(', ')}]`;
   const kind = of.group ? `${of.kind}.${of.group}` : of.kind;
   return new ApiError(422, 'Invalid', `${kind} "${name}" is invalid: ${summary}`, {
     name,
     ...(of.group ? { group: of.group } : {}),
     kind: of.kind,
-    causes: errors.map(({ type, field, message }) => ({ reason: type, message, field })),
+    causes: shown.map(({ type, field, message }) => ({ reason: type, message, field })),
   });
 }
 

@@ -21,6 +21,25 @@ export function warningHeader(text: string): string {
   return `299 - "${Buffer.from(clean, 'utf8').toString('latin1')}"`;
 }
 
+/** Upstream's limits, in characters: past the first, each warning is cut to the second and the rest is dropped. */
+const MAX_WARNINGS_LENGTH = 4096;
+const TRUNCATED_WARNING_LENGTH = 256;
+
+/** The `Warning` headers of one response. Clients refuse responses whose headers are too large. */
+export function warningHeaders(warnings: readonly string[]): string[] {
+  const total = warnings.reduce((sum, { length }) => sum + length, 0);
+  if (total <= MAX_WARNINGS_LENGTH) return warnings.filter((text) => text !== '').map(warningHeader);
+  const headers: string[] = [];
+  let written = 0;
+  for (const text of warnings) {
+    if (written >= MAX_WARNINGS_LENGTH) break;
+    const short = text.slice(0, TRUNCATED_WARNING_LENGTH);
+    written += short.length;
+    if (short !== '') headers.push(warningHeader(short));
+  }
+  return headers;
+}
+
 export interface SendOptions {
   readonly contentType?: string;
   readonly warnings?: readonly string[];
@@ -34,7 +53,7 @@ export function answerHeaders({ contentType = 'application/json', headers, warni
     'Cache-Control': 'no-cache, private',
     ...headers,
   };
-  if (warnings.length > 0) all['Warning'] = warnings.map(warningHeader);
+  if (warnings.length > 0) all['Warning'] = warningHeaders(warnings);
   return all;
 }
 

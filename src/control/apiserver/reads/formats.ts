@@ -4,6 +4,9 @@ import { PROTOBUF_MEDIA_TYPE } from '../../../api/body.js';
 import * as json from './encoding.js';
 import * as protobuf from './protobuf-encoding.js';
 
+/** No anchors, as upstream; strings that YAML 1.1 would read as something else (`yes`, `0644`) are quoted. */
+const toYaml = (value: object) => Buffer.from(stringify(value, { aliasDuplicateObjects: false, compat: 'yaml-1.1' }));
+
 export type Format = 'json' | 'yaml' | 'protobuf';
 
 export interface Encoding {
@@ -27,8 +30,8 @@ export const FORMATS: Readonly<Record<Format, Encoding>> = {
   },
   yaml: {
     contentType: 'application/yaml',
-    object: (object) => Buffer.from(stringify(object)),
-    list: (head, items) => [Buffer.from(stringify({ ...head, items: [...items] }))],
+    object: toYaml,
+    list: (head, items) => [toYaml({ ...head, items: [...items] })],
     watch: undefined,
   },
   protobuf: {
