@@ -4,7 +4,7 @@
 // Modules keep their places as far as they can be seen: what a module finds beside itself by `import.meta.url` (data, workers)
 // is at the same path under `bundle/` as under `src/`.
 import { createHash } from 'node:crypto';
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -155,6 +155,10 @@ for (const file of Object.keys({ ...metafile.outputs, ...ofRare.outputs })) {
 
 const { metafile: ofDashboard } = await buildUi(join(target, 'ui'));
 cpSync(join(source, 'api/data'), join(target, 'api/data'), { recursive: true });
+for (const folder of ['bin', 'shell', 'lua']) {
+  const from = join(root, 'native', folder);
+  if (existsSync(from)) cpSync(from, join(target, 'native', folder), { recursive: true });
+}
 for (const machine of ['linux-x64', 'linux-arm64']) {
   const from = join(root, 'node_modules/classic-level/prebuilds', machine);
   cpSync(from, join(target, 'native/prebuilds', machine), { recursive: true });

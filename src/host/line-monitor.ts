@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { nativeScript } from './native.js';
 
 export interface Followed {
   readonly onLine: (line: string) => void;
@@ -15,14 +16,9 @@ export interface Following {
   stop(): void;
 }
 
-/**
- * A shell waits beside the program for the end of its own input, which ends with this process. It lets go of the output, so that
- * this ends with the program.
- */
-const SCRIPT = '"$@" </dev/null & exec >&-; read -r _; kill $! 2>/dev/null';
 
 export function follow(program: string, args: readonly string[], { onLine, onEnd }: Followed): Following {
-  const shell = spawn('/bin/sh', ['-c', SCRIPT, 'follow', program, ...args], {
+  const shell = spawn('/bin/sh', ['-c', nativeScript('shell/line-monitor.sh'), 'follow', program, ...args], {
     stdio: ['pipe', 'pipe', 'ignore'],
     // Not meant by a Ctrl-C that ends this process in good order.
     detached: true,

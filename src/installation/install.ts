@@ -8,8 +8,8 @@ import { take, type Action } from './actions.js';
 import { BEFORE, BUILDS, COMMAND, CONFIG, CURRENT, JOIN_TOKEN, NETWORKD, START, UNIT, UNIT_NAME } from './layout.js';
 import { placeBuild } from './program.js';
 import type { Before } from './traces.js';
-import { START_SCRIPT } from './trial.js';
 import { NETWORKD_TEXT, UNIT_TEXT } from './unit.js';
+import { nativeScript } from '../host/native.js';
 
 export interface Installation {
   /** The whole text of the configuration file. */
@@ -31,7 +31,7 @@ export function planInstallation({ config, joinToken, build, before, hasOtherCom
       ? []
       : [{ do: 'write', path: JOIN_TOKEN, text: `${joinToken}\n`, mode: 0o600 } as const]),
     { do: 'write', path: CONFIG, text: config, mode: 0o600 },
-    { do: 'write', path: START, text: START_SCRIPT, mode: 0o755 },
+    { do: 'write', path: START, text: nativeScript('shell/service-start.sh'), mode: 0o755 },
     { do: 'link', path: CURRENT, to: join('builds', build.slice(BUILDS.length + 1)) },
     ...(hasOtherCommand ? [] : [{ do: 'link', path: COMMAND, to: `${CURRENT}/bin/skein` } as const]),
     { do: 'write', path: NETWORKD, text: NETWORKD_TEXT, mode: 0o644 },

@@ -7,53 +7,16 @@ import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { pack } from 'tar-stream';
 import type { ClusterDescription, ClusterNode, Mount, PortMapping } from './kind-config.js';
+import { nativeScript } from '../../host/native.js';
 
 export const CLUSTER_LABEL = 'dev.skein.cluster';
 export const ROLE_LABEL = 'dev.skein.role';
 export const NODE_IMAGE = 'skein/node:1';
 export const DATA_DIR = '/var/lib/skein';
 export const API_PORT = 6443;
-/** Where the nodes after the first wait for their token. */
+/** Where the nodes after the first wait for their token; native/shell/node-container.sh has the same path. */
 export const TOKEN_FILE = '/var/lib/join-token';
 
-/** The container's first process: what systemd is to an installed agent. */
-const START = `
-# Docker leaves these read-only.
-while read -r _ _ _ _ place options _; do
-  case $place:$options in /sys*:ro | /sys*:ro,*) mount -o remount,bind,rw "$place" ;; esac
-done </proc/self/mountinfo
-# Volumes with a size are files with a file system in them.
-[ -e /dev/loop-control ] || mknod -m 600 /dev/loop-control c 10 237
-for n in $(seq 0 63); do [ -e /dev/loop$n ] || mknod -m 600 /dev/loop$n b 7 $n; done
-[ -e /dev/fuse ] || mknod -m 666 /dev/fuse c 10 229
-# Version 2 of cgroups hands controllers on only from a group without processes of its own.
-if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
-  mkdir -p /sys/fs/cgroup/node
-  while read -r pid; do echo "$pid" >/sys/fs/cgroup/node/cgroup.procs; done </sys/fs/cgroup/cgroup.procs 2>/dev/null
-  sed 's/\\([^ ]*\\)/+\\1/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control
-fi
-mount --make-rshared /
-dockerd --host=unix:///run/docker.sock --exec-opt=native.cgroupdriver=cgroupfs --bridge=none --iptables=false --ip6tables=false \\
-  --ip-masq=false --userland-proxy=false >/var/log/docker.log 2>&1 &
-engine=$!
-trap 'kill $agent; wait $agent; kill $engine; wait $engine; exit 0' TERM INT
-until [ -S /run/docker.sock ]; do
-  kill -0 $engine || { tail -n 5 /var/log/docker.log >&2; exit 1; }
-  sleep 0.1
-done
-if [ -n "$WAITS" ]; then
-  until [ -s ${TOKEN_FILE} ]; do sleep 0.1; done
-  export SKEIN_JOIN=@${TOKEN_FILE}
-fi
-while :; do
-  "$@" &
-  agent=$!
-  wait $agent
-  # Settings that make no sense do not get better by themselves.
-  [ $? != 2 ] || exit 2
-  sleep 1
-done
-`;
 
 const FOLDERS = [
   'dev',
@@ -176,7 +139,7 @@ export function nodeArguments(
     node.mounts.flatMap((mount) => ['--volume', mountText(mount)]),
     ports.flatMap((mapping) => ['--publish', portText(mapping)]),
     Object.entries(settings).flatMap(([key, value]) => (value === undefined ? [] : ['--env', `${key}=${value}`])),
-    [NODE_IMAGE, '/bin/sh', '-c', START, 'node', ...command, 'agent'],
+    [NODE_IMAGE, '/bin/sh', '-c', nativeScript('shell/node-container.sh'), 'node', ...command, 'agent'],
   ].flat();
 }
 

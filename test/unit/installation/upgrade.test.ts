@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { take, type Action } from '../../../src/installation/actions.js';
 import { HOME } from '../../../src/installation/layout.js';
-import { START_SCRIPT } from '../../../src/installation/trial.js';
 import { planSwitch } from '../../../src/installation/upgrade.js';
+import { nativeScript } from '../../../src/host/native.js';
 
 const noCommand = { run: () => Promise.reject(new Error('nothing is to be run')) };
 
@@ -22,7 +22,7 @@ class Machine {
       writeFileSync(join(home, 'builds', build, 'bin/skein'), `#!/bin/sh\nprintf ${build}\n`, { mode: 0o755 });
     }
     symlinkSync('builds/old', join(home, 'current'));
-    writeFileSync(join(home, 'start'), START_SCRIPT.replaceAll(HOME, home).replace(/sleep \d+/, ':'), { mode: 0o755 });
+    writeFileSync(join(home, 'start'), nativeScript('shell/service-start.sh').replaceAll(HOME, home).replace(/sleep .*/, ':'), { mode: 0o755 });
     return new Machine(home);
   }
 

@@ -12,7 +12,7 @@ import { getSystemErrorMap } from 'node:util';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { putProgram } from '../../../host/put-program.js';
 import { repliesIn, showLink, type Message, type Reply } from './messages.js';
-import { relayProgram } from './relay-program.js';
+import { nativeProgram } from '../../../host/native.js';
 
 const ANSWER_MS = 30_000;
 /** Of a question; relay.c knows it, too. */
@@ -117,7 +117,7 @@ export class NetlinkRelay implements Netlink {
 
   /** Puts the program at that path and tries it. Throws where there is none for the machine, or none may run from there. */
   static async open(path: string, clock: Clock): Promise<NetlinkRelay> {
-    const program = relayProgram(process.arch);
+    const program = nativeProgram('relay', process.arch);
     if (!program) throw new NetlinkError(`no program for the architecture ${process.arch}`);
     await putProgram(path, program);
     const relay = new NetlinkRelay(path, clock);

@@ -10,7 +10,6 @@ import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
 import { putProgram } from '../../../host/put-program.js';
 import type { LoneSandbox } from '../lone-sandboxes.js';
-import { pauseProgram } from '../pause-program.js';
 import { RuntimeError, type ContainerConfig, type SandboxConfig } from '../runtime.js';
 import { jsonAny, METHODS, type FileSystemMount } from './api.js';
 import { alreadyExists, isNotFound, type ContainerdClient } from './client.js';
@@ -18,7 +17,6 @@ import { extensionsOf, SCOPE_LABEL, type Containers, type Facts, type Known } fr
 import { devicesAt } from './devices.js';
 import { makeFifos } from './fifos.js';
 import type { ContainerdImages } from './images.js';
-import { logWriterProgram } from './log-writer.js';
 import { ownPlatform } from './manifests.js';
 import { OciProgram, SPEC_TYPE } from './oci-program.js';
 import { checkPropagation } from './propagation.js';
@@ -26,6 +24,7 @@ import { argumentsOf, containerSpecification, sandboxSpecification, type Host, t
 import { discardTask } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
 import { findUser, type ContainerUser } from './users.js';
+import { nativeProgram } from '../../../host/native.js';
 
 export interface LogLimits {
   /** Of one file, before it is put aside. */
@@ -88,7 +87,7 @@ export class Launcher {
   async prepare(host: Host): Promise<void> {
     this.host = host;
     const { architecture } = ownPlatform();
-    const [pause, logs] = [pauseProgram(architecture), logWriterProgram(architecture)];
+    const [pause, logs] = [nativeProgram('pause', architecture), nativeProgram('log-writer', architecture)];
     if (!pause || !logs) throw new RuntimeError('ERR_RUNTIME', `no programs for the architecture ${architecture}`);
     await mkdir(this.sandboxRoot, { recursive: true });
     await putProgram(join(this.sandboxRoot, 'pause'), pause);

@@ -6,8 +6,8 @@ import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { RuntimeError, type Image } from '../runtime.js';
 import { jsonLines, type DockerEngine } from './engine.js';
-import { pauseProgram } from '../pause-program.js';
 import { PAUSE_IMAGE, PAUSE_REPOSITORY, PAUSE_TAG, pauseArchive } from './pause-image.js';
+import { nativeProgram } from '../../../host/native.js';
 
 interface InspectedImage {
   readonly Id: string;
@@ -210,7 +210,7 @@ export class DockerImages {
   /** Makes sure that the sandbox's image is there. */
   async ensurePause(architecture: string): Promise<void> {
     if (await this.status(PAUSE_IMAGE)) return;
-    const program = pauseProgram(architecture);
+    const program = nativeProgram('pause', architecture);
     if (!program) throw new RuntimeError('ERR_SANDBOX', `no sandbox image for the architecture ${architecture}`);
     await this.import(pauseArchive(program), PAUSE_REPOSITORY, PAUSE_TAG);
   }

@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { pack, type Header, type Pack } from 'tar-stream';
-import { pauseProgram } from '../../../../src/node/runtime/pause-program.js';
 import { must } from '../../../e2e/harness/command.js';
+import { nativeProgram } from '../../../../src/host/native.js';
 
 const PAUSE = ['registry.k8s.io/pause:3.10', 'registry.k8s.io/pause:3.9'];
 /** Runs until it is stopped unless told otherwise. */
@@ -93,7 +93,7 @@ const IMAGES: readonly Image[] = [
     names: PAUSE,
     settings: ['CMD ["/pause"]'],
     fill: (archive) => {
-      const program = pauseProgram(process.arch === 'x64' ? 'amd64' : process.arch);
+      const program = nativeProgram('pause', process.arch === 'x64' ? 'amd64' : process.arch);
       if (!program) throw new Error(`no pause program for ${process.arch}`);
       add(archive, { name: 'pause', mode: 0o755 }, program);
       return Promise.resolve();

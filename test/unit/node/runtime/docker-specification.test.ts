@@ -3,8 +3,8 @@ import { containerOf, type InspectedContainer } from '../../../../src/node/runti
 import type { ContainerConfig } from '../../../../src/node/runtime/runtime.js';
 import { PLAIN_ENGINE } from '../../../../src/node/runtime/docker/features.js';
 import { containerSpecification, type ContainerPlace } from '../../../../src/node/runtime/docker/specification.js';
-import { pauseProgram } from '../../../../src/node/runtime/pause-program.js';
 import { resolvConf } from '../../../../src/node/runtime/resolv-conf.js';
+import { nativeProgram } from '../../../../src/host/native.js';
 
 const inspected = (state: Partial<InspectedContainer['State']>): InspectedContainer => ({
   Id: 'c1',
@@ -57,9 +57,9 @@ describe('docker observations', () => {
 
   it('carries a sandbox program for both architectures', () => {
     for (const architecture of ['amd64', 'arm64']) {
-      assert.equal(pauseProgram(architecture)?.subarray(1, 4).toString(), 'ELF');
+      assert.equal(nativeProgram('pause', architecture)?.subarray(1, 4).toString(), 'ELF');
     }
-    assert.equal(pauseProgram('vax'), undefined);
+    assert.equal(nativeProgram('pause', 'vax'), undefined);
   });
 });
 

@@ -13,7 +13,7 @@ import type { Clock } from '../../../../base/clock.js';
 import { deferred } from '../../../../base/deferred.js';
 import { putProgram } from '../../../../host/put-program.js';
 import { RuntimeError } from '../../runtime.js';
-import { startProgram } from './start-program.js';
+import { nativeProgram } from '../../../../host/native.js';
 
 /** Where the container has its directory; start.c knows it, too. */
 export const START_TARGET = '/dev/.skein';
@@ -35,7 +35,7 @@ export class Starts {
 
   /** False where containers cannot be started so: no program for the machine, or none may run from here. */
   async prepare(architecture: string): Promise<boolean> {
-    const program = startProgram(architecture);
+    const program = nativeProgram('start', architecture);
     if (!program || Buffer.byteLength(join(this.pathOf(''), SOCKET)) > MAX_SOCKET_PATH) return false;
     await mkdir(this.directory, { recursive: true });
     const path = join(this.directory, PROGRAM);

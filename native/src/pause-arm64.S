@@ -1,6 +1,5 @@
 // The sandbox's process on aarch64: waits for signals, reaps what is orphaned to it, ends on SIGTERM and SIGINT.
-// Build: aarch64-linux-gnu-as -o p.o pause-arm64.S && aarch64-linux-gnu-ld -n -N --build-id=none -z noseparate-code -s -o pause p.o
-// The bytes are in ../pause-image.ts.
+// Built by native/build.
 .globl _start
 _start:
     mov x8, #135            // rt_sigprocmask(SIG_BLOCK, &set, 0, 8): blocked signals reach even process 1

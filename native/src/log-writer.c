@@ -6,11 +6,7 @@
  * says that it is ready. With `terminal` for `config` there are no errors, with `fifos` it opens the two beside the log instead.
  * The text: `MAX_BYTES:MAX_FILES:DIRECTORY`. The log is `log` in there, earlier ones `log.1` and so on.
  *
- * Needs no library. Build for each architecture:
- *   gcc -Os -nostdlib -static -ffreestanding -fno-builtin -fno-pie -no-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
- *     -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack,-Tbss=0x420000 -s -o log-writer log-writer.c && objcopy -R .comment log-writer
- * (Older kernels refuse a program whose variables begin in the middle of a page that its file does not have.)
- * The bytes are in log-writer.ts.
+ * Uses no C library. Built by native/build.
  */
 #include <fcntl.h>
 #include <poll.h>

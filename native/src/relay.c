@@ -7,11 +7,7 @@
  *             kind 1: they are the path of a file below /proc/sys/net, a zero, and what is written to it.
  * Answered: error number or 0, length (4 bytes each), then all that the kernel replied.
  *
- * Needs no library. Build for each architecture:
- *   gcc -Os -nostdlib -static -ffreestanding -fno-builtin -fno-pie -no-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
- *     -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack,-Tbss=0x420000 -s -o relay relay.c && objcopy -R .comment relay
- * (Older kernels refuse a program whose variables begin in the middle of a page that its file does not have.)
- * The bytes are in relay-program.ts.
+ * Uses no C library. Built by native/build.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
-import { relayProgram } from '../../../src/node/network/netlink/relay-program.js';
-import { logWriterProgram } from '../../../src/node/runtime/containerd/log-writer.js';
-import { startProgram } from '../../../src/node/runtime/docker/lone/start-program.js';
-import { pauseProgram } from '../../../src/node/runtime/pause-program.js';
+import { spawnSync } from 'node:child_process';
+import { nativeProgram } from '../../../src/host/native.js';
 
 const LOAD = 1;
 const MACHINES = { amd64: 62, arm64: 183 };
@@ -15,13 +13,21 @@ function loadedParts(file: Buffer) {
     .map((at) => ({ offset: number(at + 8), address: number(at + 16), inFile: number(at + 32) }));
 }
 
-describe('the programs that the agent carries', () => {
+describe('native programs', () => {
+  it('are byte for byte what their sources build to', function () {
+    this.timeout(120_000);
+    const { status, stdout, stderr } = spawnSync('native/build', ['--check'], { encoding: 'utf8' });
+    // Another toolchain gives other bytes.
+    if (status === 2) this.skip();
+    assert.equal(status, 0, stdout + stderr);
+  });
+
   for (const [architecture, machine] of Object.entries(MACHINES)) {
     const programs = {
-      pause: pauseProgram(architecture),
-      start: startProgram(architecture),
-      'log-writer': logWriterProgram(architecture),
-      relay: relayProgram(architecture === 'amd64' ? 'x64' : architecture),
+      pause: nativeProgram('pause', architecture),
+      start: nativeProgram('start', architecture),
+      'log-writer': nativeProgram('log-writer', architecture),
+      relay: nativeProgram('relay', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {
       // Older kernels clear the rest of a part's last page in the file, and kill the program when there is no such page.

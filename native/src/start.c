@@ -3,10 +3,7 @@
  * network, then becomes the container's program (its arguments), found as execvp(3) finds it. When there is no such program the
  * agent hears the error number. An agent that went away meanwhile is waited for. Without arguments it ends at once.
  *
- * Needs no library. Build for each architecture:
- *   gcc -Os -nostdlib -static -ffreestanding -fno-pie -no-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
- *     -Wl,-n,--build-id=none,-z,noseparate-code,-z,noexecstack -s -o start start.c && objcopy -R .comment start
- * The bytes are in start-program.ts.
+ * Uses no C library. Built by native/build.
  */
 #include <errno.h>
 #include <linux/un.h>

@@ -1,6 +1,5 @@
 # The sandbox's process on x86_64: waits for signals, reaps what is orphaned to it, ends on SIGTERM and SIGINT.
-# Build: as -o p.o pause-amd64.S && ld -n -N --build-id=none -z noseparate-code -s -o pause p.o && strip --strip-section-headers pause
-# The bytes are in ../pause-image.ts.
+# Built by native/build.
 .globl _start
 _start:
     mov $14, %eax           # rt_sigprocmask(SIG_BLOCK, &set, 0, 8): blocked signals reach even process 1

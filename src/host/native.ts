@@ -1,0 +1,37 @@
+/** Reads the executables and scripts of `native/`, which ship with the agent. Each is read on first use. */
+import { existsSync, readFileSync } from 'node:fs';
+
+export type NativeProgram = 'pause' | 'start' | 'log-writer' | 'relay';
+
+/** In the bundle the folder is beside the code; in a checkout it is beside `src/` and `dist/`. */
+const FOLDERS = ['../native/', '../../native/'].map((path) => new URL(path, import.meta.url));
+/** Docker and Node.js have different names for one architecture. */
+const ARCHITECTURES = new Map([
+  ['amd64', 'amd64'],
+  ['x64', 'amd64'],
+  ['arm64', 'arm64'],
+]);
+
+function read(path: string): Buffer {
+  return readFileSync(
+    new URL(
+      path,
+      FOLDERS.find((folder) => existsSync(folder)),
+    ),
+  );
+}
+
+/** The executable for an architecture; undefined for an architecture that skein is not built for. */
+export function nativeProgram(name: NativeProgram, architecture: string): Buffer | undefined {
+  const folder = ARCHITECTURES.get(architecture);
+  return folder === undefined ? undefined : read(`bin/${folder}/${name}`);
+}
+
+const scripts = new Map<string, string>();
+
+/** The text of a script. */
+export function nativeScript(path: `shell/${string}.sh` | `lua/${string}.lua`): string {
+  const text = scripts.get(path) ?? read(path).toString();
+  scripts.set(path, text);
+  return text;
+}
