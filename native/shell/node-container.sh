@@ -8,7 +8,7 @@ while read -r _ _ _ _ place options _; do
 done </proc/self/mountinfo
 # Volumes with a size are files with a file system in them.
 [ -e /dev/loop-control ] || mknod -m 600 /dev/loop-control c 10 237
-for n in $(seq 0 63); do [ -e /dev/loop$n ] || mknod -m 600 /dev/loop$n b 7 $n; done
+for n in $(seq 0 63); do [ -e "/dev/loop$n" ] || mknod -m 600 "/dev/loop$n" b 7 "$n"; done
 [ -e /dev/fuse ] || mknod -m 666 /dev/fuse c 10 229
 # Version 2 of cgroups hands controllers on only from a group without processes of its own.
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then

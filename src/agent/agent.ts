@@ -35,7 +35,7 @@ import { enrol, kubernetesIp, type Enrolment, type MachineNames } from './identi
 import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
 import { createMesh, type Mesh } from './mesh.js';
-import { createNode, vacateNode, type NodeSettings } from './node.js';
+import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { raisePriority } from '../host/priority.js';
@@ -44,6 +44,7 @@ import { createStore } from './store.js';
 import { StoreConditions } from '../cluster/store-damage.js';
 import { storeKeyFor } from '../security/identity/store-key.js';
 import { WitnessSeal } from '../cluster/witness/witness-seal.js';
+import type { NodeSettings } from './node-settings.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when

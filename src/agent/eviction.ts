@@ -14,11 +14,12 @@ import type { Image, Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
 import type { NodeDeps } from './kubelet.js';
 
+type ManagedKubelet = Pick<Kubelet, 'running' | 'evict'>;
+
 export interface EvictionParts {
   readonly runtime: Runtime;
   readonly command: Command;
   readonly peers: PeerImages;
-  readonly kubelet: () => Pick<Kubelet, 'running' | 'evict'>;
   /** The node's conditions have changed. */
   readonly onChange: () => void;
 }
@@ -34,6 +35,8 @@ export interface Eviction {
   readonly manager: EvictionManager;
   readonly collector: ImageCollector;
   readonly brought: BroughtImages;
+  /** The kubelet asks the manager whether to admit a pod, so it is created later and given here before either starts. */
+  readonly manage: (kubelet: ManagedKubelet) => void;
   readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
 }
 
@@ -59,14 +62,15 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     },
     { highPercent: config.imageGcHighPercent, lowPercent: config.imageGcLowPercent },
   );
+  let kubelet: ManagedKubelet | undefined;
   const manager = new EvictionManager(
     {
       ...deps,
       nodeEvent,
       readings: () => readMachine(config.dataDir, room),
-      pods: () => parts.kubelet().running(),
+      pods: () => kubelet?.running() ?? [],
       meter: new PodMeter({ runtime, command, root: config.dataDir }),
-      evict: (pod, verdict) => parts.kubelet().evict(pod, verdict),
+      evict: async (pod, verdict) => kubelet?.evict(pod, verdict),
       reclaimImages: async () => void (await collector.collectAll()),
       onChange: parts.onChange,
     },
@@ -80,7 +84,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       pids: conditions.has('PIDPressure'),
     });
   };
-  return { manager, collector, brought, pressure };
+  return { manager, collector, brought, pressure, manage: (given) => void (kubelet = given) };
 }
 
 /**

@@ -16,7 +16,6 @@ export interface Following {
   stop(): void;
 }
 
-
 export function follow(program: string, args: readonly string[], { onLine, onEnd }: Followed): Following {
   const shell = spawn('/bin/sh', ['-c', nativeScript('shell/line-monitor.sh'), 'follow', program, ...args], {
     stdio: ['pipe', 'pipe', 'ignore'],

@@ -10,4 +10,3 @@ import { HOME } from './layout.js';
 export const TRIAL = `${HOME}/trial`;
 export const TRIES = `${HOME}/tries`;
 export const FAILED = `${HOME}/failed`;
-

@@ -17,7 +17,6 @@ export const API_PORT = 6443;
 /** Where the nodes after the first wait for their token; native/shell/node-container.sh has the same path. */
 export const TOKEN_FILE = '/var/lib/join-token';
 
-
 const FOLDERS = [
   'dev',
   'etc',

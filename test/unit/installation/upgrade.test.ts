@@ -22,7 +22,13 @@ class Machine {
       writeFileSync(join(home, 'builds', build, 'bin/skein'), `#!/bin/sh\nprintf ${build}\n`, { mode: 0o755 });
     }
     symlinkSync('builds/old', join(home, 'current'));
-    writeFileSync(join(home, 'start'), nativeScript('shell/service-start.sh').replaceAll(HOME, home).replace(/sleep .*/, ':'), { mode: 0o755 });
+    writeFileSync(
+      join(home, 'start'),
+      nativeScript('shell/service-start.sh')
+        .replaceAll(HOME, home)
+        .replace(/sleep .*/, ':'),
+      { mode: 0o755 },
+    );
     return new Machine(home);
   }
 

@@ -17,7 +17,6 @@ export interface PrivateRoot {
   readonly gid: number | undefined;
 }
 
-
 /** The command line that runs `argv` in the private root. Needs unshare of util-linux, chroot, and /bin/sh inside. */
 export function inPrivateRoot(root: PrivateRoot, argv: readonly string[]): string[] {
   const user = root.uid === undefined ? '' : `--userspec=${root.uid}:${root.gid ?? root.uid}`;

@@ -1,0 +1,82 @@
+/** Wires the kubelet's HTTP servers and the routes that skein adds to them. */
+import { ImageServer } from '../node/images/image-server.js';
+import { STATUS_PATH } from '../node/images/peer-images.js';
+import type { MachineFacts } from '../host/machine-facts.js';
+import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
+import type { Runtime } from '../node/runtime/runtime.js';
+import { buildInfo } from '../admin/cluster-metrics.js';
+import { dnsIp } from './identity.js';
+import { type NodeDeps } from './kubelet.js';
+import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
+import { kubeletAuthorization } from '../security/authz/kubelet-access.js';
+import { serveArchive } from '../admin/upgrades.js';
+import { PrometheusMetrics } from '../observability/metrics.js';
+import { HealthSlis } from '../control/apiserver/http/health-slis.js';
+import type { NodeSettings } from './node-settings.js';
+import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
+import type { Kubelet } from '../node/kubelet/kubelet.js';
+import type { NodeVolumes } from './volumes.js';
+
+export interface KubeletServerParts {
+  readonly kubelet: Kubelet;
+  readonly runtime: Runtime;
+  readonly facts: Omit<MachineFacts, 'pressure'>;
+  readonly volumeUse: NodeVolumes['use'];
+  readonly handlers: readonly ExtraHandler[];
+}
+
+export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, settings: NodeSettings): KubeletServer {
+  const { kubelet, runtime } = parts;
+  const { config, nodeName } = settings;
+  const imageServer = new ImageServer(runtime, deps.log);
+  const { metrics } = deps;
+  const slis = new HealthSlis([], 'healthz');
+  return new KubeletServer(
+    {
+      ...deps,
+      pods: kubelet,
+      runtime,
+      nodeName,
+      machineSpec: () => machineSpec(parts.facts),
+      configuration: () => kubeletConfiguration(config, [dnsIp(settings.serviceCidr)]),
+      root: config.dataDir,
+      volumeUse: parts.volumeUse,
+      slisText: () => slis.text(),
+      ...(metrics instanceof PrometheusMetrics
+        ? {
+            metricsText: async () =>
+              buildInfo() +
+              certificateLife(settings.certificates, deps.clock) +
+              (await metrics.render(isKubeletMetric)),
+          }
+        : {}),
+    },
+    {
+      host: settings.listenHost,
+      port: config.kubeletPort,
+      ...(config.readOnlyPort === 0 ? {} : { readOnlyPort: config.readOnlyPort }),
+      readOnlyDetails: config.readOnlyDetails,
+      tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },
+      renewals: settings.certificates,
+      authorize: kubeletAuthorization(settings.access, nodeName),
+      extra: [
+        serveArchive,
+        ...parts.handlers,
+        (request, response) => {
+          if (!request.url?.startsWith(STATUS_PATH)) return false;
+          void imageServer.handle(request, response);
+          return true;
+        },
+      ],
+    },
+  );
+}
+
+/** cAdvisor's MachineInfo, as `/spec` shows it. */
+const machineSpec = (machine: KubeletServerParts['facts']) => ({
+  num_cores: machine.cpus,
+  memory_capacity: machine.memoryBytes,
+  machine_id: machine.machineId,
+  system_uuid: machine.systemUuid,
+  boot_id: machine.bootId,
+});

@@ -1,0 +1,82 @@
+/** Wires the pod network, DNS and the Service proxy of this node. */
+import { join } from 'node:path';
+import { launchedCommand } from '../host/launcher.js';
+import { type Service } from '../base/lifecycle.js';
+import type { Node } from '../api/types/core-v1.js';
+import { Informer } from '../client/informer.js';
+import { MachineResolver } from '../node/dns/resolv-conf.js';
+import { KernelEvents, RULES } from '../node/network/kernel-events.js';
+import { NetlinkRelay } from '../node/network/netlink/relay.js';
+import { NodeNetwork } from '../node/network/network.js';
+import { createProxy } from '../node/proxy/proxy.js';
+import { SignOfLife } from '../node/proxy/sign-of-life.js';
+import { runsPods } from './config.js';
+import { dnsIp } from './identity.js';
+import { type NodeDeps } from './kubelet.js';
+import { NodeDns } from '../node/dns/node-dns.js';
+import type { NodeSettings } from './node-settings.js';
+
+export interface NodeNetworkingDeps extends NodeDeps {
+  readonly nodes: Informer<Node>;
+  /** Ports that the Ingress proxy listens on, for the firewall check. */
+  readonly servedPorts: () => Promise<Iterable<number>>;
+  /** The pod network has become usable. */
+  readonly onReady: () => void;
+}
+
+export interface NodeNetworking {
+  readonly resolver: MachineResolver;
+  readonly dns: NodeDns;
+  readonly proxy: ReturnType<typeof createProxy>;
+  /** Both are absent with runtimes whose pods have no network of their own. */
+  readonly ruleEvents: (NodeSettings['kernelEvents'] & Service) | undefined;
+  readonly network: NodeNetwork | undefined;
+}
+
+export function createNodeNetworking(
+  { nodes, servedPorts, onReady, ...deps }: NodeNetworkingDeps,
+  settings: NodeSettings,
+): NodeNetworking {
+  const { config, nodeName, address } = settings;
+  const resolver = new MachineResolver(deps.clock);
+  const signOfLife = new SignOfLife({ ...deps, command: launchedCommand }, dnsIp(settings.serviceCidr));
+  const dns = new NodeDns(
+    { ...deps, signOfLife },
+    {
+      nodeName,
+      clusterDomain: config.clusterDomain,
+      resolvers: () => resolver.settings.servers,
+    },
+  );
+  const ruleEvents = runsPods(config) ? new KernelEvents(deps, RULES) : undefined;
+  const network = ruleEvents
+    ? new NodeNetwork(
+        {
+          ...deps,
+          command: launchedCommand,
+          openNetlink: (path) => NetlinkRelay.open(path, deps.clock),
+          nodes,
+          onReady: (gateway) => {
+            dns.serveAt(gateway);
+            onReady();
+          },
+          events: [settings.kernelEvents, ruleEvents],
+          ipv6: settings.ipv6,
+          ownAddress: () => address.own,
+          servedPorts,
+        },
+        {
+          nodeName,
+          clusterCidr: settings.clusterCidr,
+          stateDir: join(config.dataDir, 'network'),
+          hostPorts: [config.apiPort, config.kubeletPort],
+          openPorts: [config.apiPort, config.p2pPort, config.kubeletPort],
+        },
+      )
+    : undefined;
+  const proxy = createProxy(
+    { ...deps, command: launchedCommand, ipv6: settings.ipv6, rules: ruleEvents, place: address, signOfLife },
+    { mode: config.proxyMode, nodeName, clusterCidr: settings.clusterCidr },
+  );
+  return { resolver, dns, proxy, ruleEvents, network };
+}

@@ -1,0 +1,26 @@
+/** What the parts of a node are told about their machine and cluster. */
+import { KernelEvents } from '../node/network/kernel-events.js';
+import type { Certificates } from '../security/identity/certificates.js';
+import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
+import { type AgentConfig } from './config.js';
+import { type KubeletAccess } from '../security/authz/kubelet-access.js';
+import type { MachineAddress } from '../host/machine-address.js';
+
+export interface NodeSettings {
+  readonly config: AgentConfig;
+  readonly nodeName: string;
+  readonly address: Pick<MachineAddress, 'current' | 'own' | 'onChange'>;
+  /** Where the kubelet's server listens. */
+  readonly listenHost: string;
+  readonly kernelEvents: Pick<KernelEvents<string>, 'onChange'>;
+  readonly clusterCidr: string;
+  readonly serviceCidr: string;
+  readonly ipv6: ClusterIpv6Setting;
+  readonly certificates: Pick<Certificates, 'tls' | 'onRenewal'>;
+  /** `host:port` of the other live peers' node servers. */
+  readonly peerServers: () => readonly string[];
+  /** True once the local copy of the cluster's state is as new as the group's. */
+  readonly isCurrent: () => boolean;
+  /** Who a caller of the kubelet is, and what it may. */
+  readonly access: KubeletAccess;
+}

@@ -1,0 +1,97 @@
+/** Wires what runs pods on this node: the kubelet, its images, node registration and node-pressure eviction. */
+import { request as httpsRequest } from 'node:https';
+import type { IncomingMessage } from 'node:http';
+import type { Clock } from '../base/clock.js';
+import { launchedCommand } from '../host/launcher.js';
+import type { Node } from '../api/types/core-v1.js';
+import { Informer } from '../client/informer.js';
+import { HttpPeerImages } from '../node/images/peer-images.js';
+import { Farewell } from '../node/kubelet/farewell.js';
+import type { MachineFacts } from '../host/machine-facts.js';
+import { hasAppArmor } from '../node/kubelet/node-security.js';
+import type { Runtime } from '../node/runtime/runtime.js';
+import { createEviction } from './eviction.js';
+import { dnsIp } from './identity.js';
+import { createKubelet, type NodeDeps } from './kubelet.js';
+import type { NodeSettings } from './node-settings.js';
+import { type NodeNetworking } from './node-networking.js';
+import type { NodeVolumes } from './volumes.js';
+
+const IMAGE_REQUEST_TIMEOUT_MS = 10_000;
+
+export interface PodManagementParts {
+  readonly nodes: Informer<Node>;
+  readonly runtime: Runtime;
+  readonly volumes: Pick<NodeVolumes, 'claims'>;
+  readonly networking: NodeNetworking;
+  readonly facts: Omit<MachineFacts, 'pressure'>;
+  /** Something that the Node's status reports has changed. */
+  readonly onStatusChange: () => void;
+}
+
+export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, settings: NodeSettings) {
+  const { nodes, runtime, volumes, facts } = parts;
+  const { network, proxy, resolver } = parts.networking;
+  const { config, nodeName, address } = settings;
+  const clusterDns = [dnsIp(settings.serviceCidr)];
+  const peers = new HttpPeerImages(peerImageClient(settings, `linux/${facts.architecture}`, deps.clock), deps);
+  const eviction = createEviction(
+    deps,
+    { runtime, command: launchedCommand, peers, onChange: parts.onStatusChange },
+    { config, nodeName, server: () => `${address.current}:${config.kubeletPort}` },
+  );
+  const machine = { ...facts, pressure: eviction.pressure };
+  const { images, kubelet, registration } = createKubelet(
+    {
+      ...deps,
+      runtime,
+      machine,
+      nodes,
+      peers,
+      brought: eviction.brought,
+      refusal: (pod) => eviction.manager.refusal(pod),
+      claims: volumes.claims,
+      ...(proxy.slices ? { farewell: new Farewell(deps.clock, proxy.slices) } : {}),
+      ...(network ? { networkProblem: () => (network.ready ? undefined : 'the pod network is not ready') } : {}),
+    },
+    {
+      nodeName,
+      get address() {
+        return address.current;
+      },
+      get address6() {
+        return network?.address6;
+      },
+      kubeletPort: config.kubeletPort,
+      root: config.dataDir,
+      tmpfs: process.getuid?.() === 0,
+      get clusterDns() {
+        return { servers: network ? clusterDns : resolver.settings.servers, domain: config.clusterDomain };
+      },
+      get hostDns() {
+        return network ? resolver.forPods(clusterDns) : resolver.settings;
+      },
+      isCurrent: settings.isCurrent,
+      security: { appArmor: hasAppArmor(), allowedUnsafeSysctls: words(config.allowedUnsafeSysctls) },
+    },
+  );
+  eviction.manage(kubelet);
+  return { images, kubelet, registration, eviction };
+}
+
+const words = (list: string) => list.split(/[\s,]+/).filter((word) => word !== '');
+
+function peerImageClient({ certificates, peerServers }: NodeSettings, platform: string, clock: Clock) {
+  return {
+    platform,
+    peers: peerServers,
+    request: (peer: string, path: string) =>
+      new Promise<IncomingMessage>((resolve, reject) => {
+        const request = httpsRequest(`https://${peer}${path}`, certificates.tls, resolve);
+        const late = () => request.destroy(new Error('no answer in time'));
+        const cancel = clock.timer(IMAGE_REQUEST_TIMEOUT_MS, late);
+        request.once('response', cancel).once('error', reject).once('close', cancel);
+        request.end();
+      }),
+  };
+}

@@ -1,0 +1,35 @@
+/** Creates the container runtime that the configuration names. */
+import { join } from 'node:path';
+import { ContainerdRuntime } from '../node/runtime/containerd/containerd-runtime.js';
+import { DockerRuntime } from '../node/runtime/docker/docker-runtime.js';
+import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';
+import { shellProgram } from '../node/runtime/fake/shell-program.js';
+import { ProcessRuntime } from '../node/runtime/process/process-runtime.js';
+import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
+import { type AgentConfig } from './config.js';
+import { type NodeDeps } from './kubelet.js';
+
+export function createRuntime(
+  deps: NodeDeps,
+  config: AgentConfig,
+  nodeName: string,
+  network: PodNetwork | undefined,
+): Runtime {
+  const stateDirectory = join(config.dataDir, 'runtime');
+  switch (config.runtime) {
+    case 'docker':
+      return new DockerRuntime(
+        { ...deps, ...(network ? { network } : {}) },
+        { dockerHost: config.dockerHost, stateDirectory, scope: nodeName },
+      );
+    case 'containerd':
+      return new ContainerdRuntime(
+        { ...deps, ...(network ? { network } : {}) },
+        { address: config.containerdAddress, stateDirectory, scope: nodeName, program: config.ociRuntime },
+      );
+    case 'process':
+      return new ProcessRuntime(deps, { stateDirectory });
+    case 'fake':
+      return new FakeRuntime(deps, { programs: shellProgram });
+  }
+}
