@@ -70,7 +70,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       readings: () => readMachine(config.dataDir, room),
       pods: () => kubelet?.running() ?? [],
       meter: new PodMeter({ runtime, command, root: config.dataDir }),
-      evict: async (pod, verdict) => kubelet?.evict(pod, verdict),
+      evict: (pod, verdict) => kubelet?.evict(pod, verdict),
       reclaimImages: async () => void (await collector.collectAll()),
       onChange: parts.onChange,
     },

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { launchedCommand } from '../host/launcher.js';
 import { type Service } from '../base/lifecycle.js';
 import type { Node } from '../api/types/core-v1.js';
-import { Informer } from '../client/informer.js';
+import type { Informer } from '../client/informer.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { KernelEvents, RULES } from '../node/network/kernel-events.js';
 import { NetlinkRelay } from '../node/network/netlink/relay.js';

@@ -1,5 +1,5 @@
 /** What the parts of a node are told about their machine and cluster. */
-import { KernelEvents } from '../node/network/kernel-events.js';
+import type { KernelEvents } from '../node/network/kernel-events.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { type AgentConfig } from './config.js';

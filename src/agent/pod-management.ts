@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../base/clock.js';
 import { launchedCommand } from '../host/launcher.js';
 import type { Node } from '../api/types/core-v1.js';
-import { Informer } from '../client/informer.js';
+import type { Informer } from '../client/informer.js';
 import { HttpPeerImages } from '../node/images/peer-images.js';
 import { Farewell } from '../node/kubelet/farewell.js';
 import type { MachineFacts } from '../host/machine-facts.js';
