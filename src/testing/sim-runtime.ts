@@ -8,7 +8,7 @@ import type { Pod } from '../api/types/core-v1.js';
 import type { Runtime, RuntimeEvent } from '../node/runtime/runtime.js';
 import type { DownwardFacts } from '../node/volumes/downward.js';
 import { payloadOf, VolumeError } from '../node/volumes/payloads.js';
-import type { MountedVolume, PodFiles, PodVolumesDeps } from '../node/volumes/pod-volumes.js';
+import type { MountedVolume, PodFiles, PodVolumesDeps, SubPathMount } from '../node/volumes/pod-volumes.js';
 
 /** The runtime behind the clock of one process. Streams (logs, exec) are handed through as they are. */
 export const runtimeOn = (runtime: Runtime, clock: Clock): Runtime => onClock(runtime, clock);
@@ -75,6 +75,10 @@ export class SimFiles implements PodFiles {
 
   endedAtMs(pod: Pod): Promise<number> {
     return this.sources.claims?.endedAtMs(pod) ?? Promise.resolve(0);
+  }
+
+  subPath(_uid: string, { volumePath, subPath }: SubPathMount): Promise<string> {
+    return Promise.resolve(`${volumePath}/${subPath}`);
   }
 
   write(uid: string, file: string, text: string): Promise<string> {

@@ -40,7 +40,7 @@ export const classOfVolume = (volume: DeepReadonly<PersistentVolume>): string =>
 export const waitsForConsumer = (storageClass: DeepReadonly<StorageClass> | undefined): boolean =>
   storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
 
-/** Whether the binding is complete from the claim's side. */
+/** Whether the claim says that it is bound. Not proof that it is: see {@link boundVolumeOf}. */
 export const isFullyBound = (claim: DeepReadonly<PersistentVolumeClaim>): boolean =>
   Boolean(claim.spec?.volumeName) && annotationOf(claim, ANNOTATION.bindCompleted) !== undefined;
 
@@ -52,6 +52,18 @@ export function isMeantFor(
   const { claimRef } = spec ?? {};
   if (!claimRef || claimRef.name !== metadata.name || claimRef.namespace !== metadata.namespace) return false;
   return !claimRef.uid || claimRef.uid === metadata.uid;
+}
+
+/**
+ * The volume that a claim is bound to. Whoever writes a claim can copy another's `volumeName` and annotations, so only the volume's
+ * `claimRef` proves a binding. Use this for every step from a claim to its data.
+ */
+export function boundVolumeOf<V extends DeepReadonly<PersistentVolume>>(
+  claim: DeepReadonly<PersistentVolumeClaim>,
+  volumeNamed: (name: string) => V | undefined,
+): V | undefined {
+  const volume = isFullyBound(claim) ? volumeNamed(claim.spec?.volumeName ?? '') : undefined;
+  return volume && isMeantFor(volume, claim) ? volume : undefined;
 }
 
 /** The claim that a volume of a pod stands for; undefined for other kinds of volumes. */

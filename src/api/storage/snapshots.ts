@@ -64,6 +64,12 @@ export interface VolumeSnapshotContent extends KubeObject {
   };
 }
 
+/** Whether the content is bound, or meant, for this very snapshot. What the snapshot says is no proof: its users can write that. */
+export function isContentOf({ spec }: VolumeSnapshotContent, { metadata }: VolumeSnapshot): boolean {
+  const { namespace, name, uid } = spec.volumeSnapshotRef;
+  return namespace === metadata.namespace && name === metadata.name && (!uid || uid === metadata.uid);
+}
+
 /** Holds a content until its driver's side has dealt with the data. */
 export const CONTENT_FINALIZER = 'snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection';
 /** Holds a snapshot until its content is dealt with. */

@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { makeDirectories, renameForGood } from '../../base/directories.js';
 import { isNotFound } from '../../api/errors.js';
 import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
-import { homesOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { homesOf, boundVolumeOf, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -101,8 +101,9 @@ async function volumesOf(client: HttpClient) {
     client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
     client.list<PersistentVolume>(PERSISTENTVOLUMES),
   ]);
-  return claims.items.filter(isFullyBound).flatMap((claim) => {
-    const volume = volumes.items.find(({ metadata }) => metadata.name === claim.spec?.volumeName);
+  const byName = new Map(volumes.items.map((volume) => [volume.metadata.name, volume]));
+  return claims.items.flatMap((claim) => {
+    const volume = boundVolumeOf(claim, (name) => byName.get(name));
     return volume?.spec?.csi?.driver === SKEIN_DRIVER ? [{ claim, volume }] : [];
   });
 }

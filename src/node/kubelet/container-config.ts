@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
-import { resolveSubPath, type MountedVolume, type PodFiles } from '../volumes/pod-volumes.js';
+import type { MountedVolume, PodFiles } from '../volumes/pod-volumes.js';
+import { pathSegment } from '../volumes/safe-paths.js';
 import type { ContainerConfig, Image, Mount } from '../runtime/runtime.js';
 import { NOTE, specHash } from './container-notes.js';
 import { containerResources } from './container-resources.js';
@@ -20,7 +21,7 @@ export interface ConfigContext {
   readonly volumes: ReadonlyMap<string, MountedVolume>;
   readonly objects: ObjectSource;
   readonly facts: DownwardFacts;
-  readonly files: Pick<PodFiles, 'write'>;
+  readonly files: Pick<PodFiles, 'write' | 'subPath'>;
   /** The managed `/etc/hosts`; absent for none. */
   readonly hostsPath: string | undefined;
   readonly memoryCapacityBytes: number;
@@ -79,9 +80,9 @@ export async function containerConfig(context: ConfigContext): Promise<Container
 
 const nonEmpty = (words: readonly string[] | undefined) => (words && words.length > 0 ? words : undefined);
 
-/** The file that the container writes its last words to, one for each attempt. */
+/** The file that the container writes its termination message to, one for each attempt. */
 async function messageFile({ pod, start, files }: ConfigContext): Promise<{ mount: Mount }> {
-  const file = join('containers', start.spec.name, String(start.attempt));
+  const file = join('containers', pathSegment('container name', start.spec.name), String(start.attempt));
   const hostPath = await files.write(pod.metadata.uid ?? '', file, '', 0o666);
   const containerPath = start.spec.terminationMessagePath ?? '/dev/termination-log';
   return { mount: { hostPath, containerPath, readOnly: false, relabel: true, propagation: 'private' } };
@@ -92,16 +93,16 @@ const PROPAGATION = { None: 'private', HostToContainer: 'rslave', Bidirectional:
 async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount[]> {
   const mounts: Mount[] = [];
   const wanted = context.start.spec.volumeMounts ?? [];
-  for (const mount of wanted) {
+  for (const [index, mount] of wanted.entries()) {
     const volume = context.volumes.get(mount.name);
     if (!volume) throw new ContainerConfigError(`cannot find volume "${mount.name}" to mount into container`);
-    const hostPath = await sourcePath(volume, mount, env);
+    const hostPath = await sourcePath(context, volume, mount, index, env);
     mounts.push({
       hostPath,
       containerPath: mount.mountPath.startsWith('/') ? mount.mountPath : `/${mount.mountPath}`,
       readOnly: volume.readOnly || mount.readOnly === true,
       recursive: mount.recursiveReadOnly !== undefined && mount.recursiveReadOnly !== 'Disabled',
-      relabel: hostPath.includes(`/${context.pod.metadata.uid}/`),
+      relabel: volume.path.includes(`/${context.pod.metadata.uid}/`),
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
     });
   }
@@ -124,13 +125,26 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
   return mounts;
 }
 
-async function sourcePath(volume: MountedVolume, mount: VolumeMount, env: Environment): Promise<string> {
+async function sourcePath(
+  { pod, start, files }: ConfigContext,
+  volume: MountedVolume,
+  mount: VolumeMount,
+  index: number,
+  env: Environment,
+): Promise<string> {
   const written = mount.subPathExpr
     ? expand(mount.subPathExpr, (name) => env.find(([key]) => key === name)?.[1])
     : mount.subPath;
   if (!written) return volume.path;
   try {
-    return await resolveSubPath(volume.path, written);
+    return await files.subPath(pod.metadata.uid ?? '', {
+      volumeName: mount.name,
+      volumePath: volume.path,
+      subPath: written,
+      container: start.spec.name,
+      index,
+      isShared: mount.mountPropagation === 'Bidirectional',
+    });
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
     throw new ContainerConfigError(`failed to prepare subPath for volumeMount "${mount.name}": ${text}`);

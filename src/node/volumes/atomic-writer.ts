@@ -17,7 +17,8 @@ import {
   symlink,
   writeFile,
 } from 'node:fs/promises';
-import { dirname, join, normalize } from 'node:path';
+import { dirname, join } from 'node:path';
+import { relativeSegments } from './safe-paths.js';
 
 export interface FilePayload {
   readonly data: Uint8Array;
@@ -48,10 +49,10 @@ export class PayloadPathError extends Error {
  */
 export async function writePayload(
   directory: string,
-  payload: ReadonlyMap<string, FilePayload>,
+  files: ReadonlyMap<string, FilePayload>,
   { group, isEmpty = false }: { readonly group?: number | undefined; readonly isEmpty?: boolean } = {},
 ): Promise<boolean> {
-  for (const path of payload.keys()) checkPath(path);
+  const payload = new Map([...files].map(([path, file]) => [cleanPath(path), file]));
   const old = isEmpty ? undefined : await readlink(join(directory, DATA)).catch(() => undefined);
   if (old !== undefined && (await same(join(directory, old), payload))) return false;
   const fresh = await mkdtemp(`${directory}/..`);
@@ -89,11 +90,13 @@ async function writeOne(
   if (group !== undefined) await chown(target, -1, group);
 }
 
-function checkPath(path: string): void {
-  const clean = normalize(path);
-  if (path === '' || path.startsWith('/') || clean.split('/').includes('..') || clean.startsWith('..')) {
+function cleanPath(path: string): string {
+  const clean = relativeSegments(path)?.join('/') ?? '';
+  // Names that begin with two dots are the writer's own.
+  if (clean === '' || clean.startsWith('..')) {
     throw new PayloadPathError(`invalid path: must be relative and not contain '..': ${path}`);
   }
+  return clean;
 }
 
 async function same(directory: string, payload: ReadonlyMap<string, FilePayload>): Promise<boolean> {

@@ -6,6 +6,7 @@ import { VolumeError } from './payloads.js';
 
 export async function hostPath({ path, type = '' }: HostPathVolumeSource): Promise<string> {
   if (path.split('/').includes('..')) throw new VolumeError(`invalid HostPath "${path}": must not contain '..'`);
+  if (path === '' || path.includes('\0')) throw new VolumeError(`invalid HostPath ${JSON.stringify(path)}`);
   const found = await stat(path).catch(() => undefined);
   const refuse = (what: string) => new VolumeError(`hostPath type check failed: ${path} is not a ${what}`);
   switch (type) {

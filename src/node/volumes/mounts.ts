@@ -3,8 +3,8 @@
  * before everything is unmounted, and never across the border of a file system.
  */
 import { execFile } from 'node:child_process';
-import { lstat, readdir, readFile, rmdir, unlink } from 'node:fs/promises';
-import { join, sep } from 'node:path';
+import { lstat, readdir, readFile, realpath, rmdir, unlink } from 'node:fs/promises';
+import { basename, dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
@@ -30,7 +30,20 @@ const pointsOf = (text: string): string[] =>
     .filter((path) => path !== '')
     .map((path) => path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))));
 
-async function below(directory: string): Promise<string[]> {
+/** A path as the kernel lists it, where the data directory is reached through a link. The last part may be a mount that hangs. */
+const listedAs = (path: string): Promise<string> =>
+  realpath(dirname(path)).then(
+    (parent) => join(parent, basename(path)),
+    () => path,
+  );
+
+export async function isMountPoint(path: string): Promise<boolean> {
+  return (await mountPoints()).includes(await listedAs(path));
+}
+
+/** Mount points at or below a path, in the order of mounting. */
+export async function mountsBelow(path: string): Promise<string[]> {
+  const directory = await listedAs(path);
   const text = await readMounts();
   // Mostly there is none: machines with many mounts need not take their list apart for each pod.
   if (/^[\w/.~-]+$/.test(directory) && !text.includes(` ${directory}`)) return [];
@@ -39,7 +52,7 @@ async function below(directory: string): Promise<string[]> {
 
 /** Throws when something stays mounted. */
 export async function unmountBelow(directory: string): Promise<void> {
-  const points = await below(directory);
+  const points = await mountsBelow(directory);
   if (points.length === 0) return;
   for (const point of points.reverse()) {
     try {
@@ -49,7 +62,7 @@ export async function unmountBelow(directory: string): Promise<void> {
       await run('umount', ['--lazy', point], { timeout: UNMOUNT_TIMEOUT_MS, killSignal: 'SIGKILL' });
     }
   }
-  const [left] = await below(directory);
+  const [left] = await mountsBelow(directory);
   if (left !== undefined) throw new Error(`${left} is still mounted`);
 }
 
@@ -59,28 +72,30 @@ export async function removeTree(directory: string): Promise<void> {
     if (error.code === 'ENOENT') return undefined;
     throw error;
   });
-  if (found?.isDirectory()) await removeWithin(directory, found.dev);
+  if (found?.isDirectory()) await removeWithin(Buffer.from(directory), found.dev);
   else if (found) await unlink(directory);
 }
 
 /** Removes what is in a directory, on its own file system only; the directory stays, for whoever has it. */
 export async function emptyTree(directory: string): Promise<void> {
-  await emptyWithin(directory, (await lstat(directory)).dev);
+  await emptyWithin(Buffer.from(directory), (await lstat(directory)).dev);
 }
 
-async function removeWithin(directory: string, device: number): Promise<void> {
+async function removeWithin(directory: Buffer, device: number): Promise<void> {
   await emptyWithin(directory, device);
   await rmdir(directory);
 }
 
-async function emptyWithin(directory: string, device: number): Promise<void> {
-  for (const entry of await readdir(directory, { withFileTypes: true })) {
-    const path = join(directory, entry.name);
+/** Paths are bytes: a container can make names that are not UTF-8. */
+async function emptyWithin(directory: Buffer, device: number): Promise<void> {
+  for (const entry of await readdir(directory, { withFileTypes: true, encoding: 'latin1' })) {
+    const path = Buffer.concat([directory, Buffer.from(`/${entry.name}`, 'latin1')]);
     if (!entry.isDirectory()) {
       await unlink(path);
       continue;
     }
-    if ((await lstat(path)).dev !== device) throw new Error(`${path} is on another file system: not removed`);
+    if ((await lstat(path)).dev !== device)
+      throw new Error(`${path.toString()} is on another file system: not removed`);
     await removeWithin(path, device);
   }
 }

@@ -4,10 +4,10 @@
  * `mount` is idempotent and also refreshes what comes from API objects; calls for one pod must not overlap (the pod's
  * worker sees to it). `clean` removes everything of a pod, tmpfs included, and never follows links out of it.
  */
-import { execFile } from 'node:child_process';
-import { chmod, chown, lchown, lstat, mkdir, open, readdir, readFile, realpath, stat } from 'node:fs/promises';
-import { dirname, join, normalize, sep } from 'node:path';
-import { promisify } from 'node:util';
+import { chmod, chown, lstat, mkdir, open, readdir, readFile } from 'node:fs/promises';
+import { dirname, join, normalize } from 'node:path';
+import { runOrThrow } from '../../host/command.js';
+import { launchedCommand } from '../../host/launcher.js';
 import { parseQuantity } from '../../api/quantity.js';
 import type { Pod, Volume } from '../../api/types/core-v1.js';
 import { writePayload, writeWithMode } from './atomic-writer.js';
@@ -16,14 +16,29 @@ import type { DownwardFacts } from './downward.js';
 import { hostPath } from './host-path.js';
 import type { ObjectSource } from './object-source.js';
 import { payloadOf, VolumeError } from './payloads.js';
-import { mountPoints, removeTree, unmountBelow } from './mounts.js';
+import { mountArguments, TMPFS_SOURCE, tmpfsSize } from './mount-arguments.js';
+import { isMountPoint, removeTree, unmountBelow } from './mounts.js';
+import { pathSegment, relativeSegments } from './safe-paths.js';
 import type { TokenSource } from './service-account-tokens.js';
 import type { StorageOperations } from './storage-operations.js';
+import { bindSubPath, openSubPath, SUB_PATHS, unbindSubPaths } from './sub-path.js';
 
 export interface MountedVolume {
   readonly path: string;
   /** Whether the volume itself may only be read, whatever the mount says. */
   readonly readOnly: boolean;
+}
+
+/** One `volumeMounts` entry with a `subPath`. */
+export interface SubPathMount {
+  readonly volumeName: string;
+  readonly volumePath: string;
+  readonly subPath: string;
+  readonly container: string;
+  /** Its position among the container's mounts. */
+  readonly index: number;
+  /** `mountPropagation: Bidirectional`. */
+  readonly isShared: boolean;
 }
 
 export interface PodVolumesDeps {
@@ -38,6 +53,8 @@ export interface PodVolumesDeps {
 export interface PodFiles {
   /** Sets up all volumes of the pod, or refreshes them. Throws {@link VolumeError} for the first that fails. */
   mount(pod: Pod, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>>;
+  /** The host path that a container about to be created mounts for a `subPath`. */
+  subPath(uid: string, mount: SubPathMount): Promise<string>;
   /** See {@link ClaimMounter.endedAtMs}. */
   endedAtMs(pod: Pod): Promise<number>;
   /** Writes a file of the pod's own, in place: containers have the file itself mounted. Returns its path. */
@@ -55,11 +72,14 @@ export interface PodFiles {
 export interface PodVolumesOptions {
   /** The node's data directory. */
   readonly root: string;
-  /** Mount tmpfs for `medium: Memory`; only root can. Elsewhere a plain directory is used. */
+  /** Make mounts, which only root can: tmpfs for `medium: Memory`, and bind mounts that pin a `subPath`. Otherwise plain paths are used. */
   readonly tmpfs: boolean;
 }
 
-const run = promisify(execFile);
+/** As on any tmpfs: only a file's owner can delete it. */
+const STICKY = 0o1000;
+/** What is created in such a directory belongs to its group. */
+const SET_GROUP_ID = 0o2000;
 const KINDS = ['configMap', 'secret', 'downwardAPI', 'projected', 'emptyDir', 'hostPath'] as const;
 const PLUGIN: Readonly<Record<(typeof KINDS)[number], string>> = {
   configMap: 'configmap',
@@ -107,11 +127,25 @@ export class PodVolumes implements PodFiles {
     return mounted;
   }
 
+  async subPath(uid: string, mount: SubPathMount): Promise<string> {
+    const place = [pathSegment('volume name', mount.volumeName), pathSegment('container name', mount.container)];
+    const target = join(this.podDirectory(uid), SUB_PATHS, ...place, String(mount.index));
+    const { file, realPath } = await openSubPath(mount.volumePath, mount.subPath);
+    try {
+      if (!this.options.tmpfs) return realPath;
+      await bindSubPath(launchedCommand, file, target, mount.isShared);
+      return target;
+    } finally {
+      await file.close();
+    }
+  }
+
   endedAtMs(pod: Pod): Promise<number> {
     return this.deps.claims?.endedAtMs(pod) ?? Promise.resolve(0);
   }
 
   async write(uid: string, file: string, text: string, mode: number): Promise<string> {
+    if (!relativeSegments(file)) throw new VolumeError(`not a file of the pod: ${file}`);
     const path = join(this.podDirectory(uid), file);
     try {
       await writeWithMode(path, text, mode);
@@ -148,6 +182,8 @@ export class PodVolumes implements PodFiles {
   }
 
   private async remove(uid: string, directory: string): Promise<void> {
+    // First: a driver cannot take back a volume that is still mounted elsewhere.
+    if (this.options.tmpfs) await unbindSubPaths(launchedCommand, this.podDirectory(uid));
     await this.deps.claims?.release(uid);
     await unmountBelow(directory);
     await removeTree(directory);
@@ -158,8 +194,9 @@ export class PodVolumes implements PodFiles {
   }
 
   private async mountOne(pod: Pod, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
+    const name = pathSegment('volume name', volume.name);
     if (this.deps.claims && (volume.persistentVolumeClaim || volume.ephemeral || volume.csi || volume.nfs)) {
-      const directory = join(this.podDirectory(pod.metadata.uid ?? ''), 'volumes', 'kubernetes.io~claim', volume.name);
+      const directory = join(this.podDirectory(pod.metadata.uid ?? ''), 'volumes', 'kubernetes.io~claim', name);
       await mkdir(directory, { recursive: true, mode: 0o750 });
       return this.deps.claims.mount(pod, volume, directory);
     }
@@ -170,7 +207,7 @@ export class PodVolumes implements PodFiles {
     }
     if (volume.hostPath) return { path: await hostPath(volume.hostPath), readOnly: false };
     const uid = pod.metadata.uid ?? '';
-    const path = join(this.podDirectory(uid), 'volumes', `kubernetes.io~${PLUGIN[kind]}`, volume.name);
+    const path = join(this.podDirectory(uid), 'volumes', `kubernetes.io~${PLUGIN[kind]}`, name);
     const group = pod.spec?.securityContext?.fsGroup;
     if (volume.emptyDir) {
       await this.emptyDirectory(path, volume.emptyDir, group);
@@ -189,48 +226,17 @@ export class PodVolumes implements PodFiles {
     { medium = '', sizeLimit }: NonNullable<Volume['emptyDir']>,
     group: number | undefined,
   ): Promise<void> {
-    const present = await lstat(path).catch(() => undefined);
+    if (medium !== '' && medium !== 'Memory') throw new VolumeError(`unknown storage medium "${medium}"`);
+    let isNew = !(await lstat(path).catch(() => undefined));
     await mkdir(path, { recursive: true });
-    if (medium === 'Memory' && this.options.tmpfs) {
-      if (!(await mountPoints()).includes(path)) {
-        const size = sizeLimit === undefined ? [] : [`size=${parseQuantity(sizeLimit).value}`];
-        await run('mount', ['-t', 'tmpfs', '-o', ['rw', ...size].join(','), 'tmpfs', path]);
-      }
-    } else if (medium !== '' && medium !== 'Memory') {
-      throw new VolumeError(`unknown storage medium "${medium}"`);
+    if (medium === 'Memory' && this.options.tmpfs && !(await isMountPoint(path))) {
+      const size = sizeLimit === undefined ? [] : tmpfsSize(parseQuantity(sizeLimit).value);
+      await runOrThrow(launchedCommand, 'mount', mountArguments('tmpfs', size, TMPFS_SOURCE, path));
+      // Also after a reboot, when the directory was there already.
+      isNew = true;
     }
-    if (present) return;
-    await chmod(path, 0o777);
-    if (group === undefined) return;
-    await chown(path, -1, group);
-    // Set-group-id on directories makes what is created below belong to the group.
-    await chmod(path, 0o2777);
+    if (!isNew) return;
+    if (group !== undefined) await chown(path, -1, group);
+    await chmod(path, 0o777 | (medium === 'Memory' ? STICKY : 0) | (group === undefined ? 0 : SET_GROUP_ID));
   }
-}
-
-/**
- * The real path of `subPath` below a volume, made as a directory when it is missing. Links that lead out of the volume
- * are refused: the path returned has no links in it.
- */
-export async function resolveSubPath(volumePath: string, subPath: string): Promise<string> {
-  const clean = normalize(subPath);
-  if (clean.startsWith('/') || clean.split('/').includes('..')) {
-    throw new VolumeError(`subPath "${subPath}" must be a relative path without '..'`);
-  }
-  const root = await realpath(volumePath);
-  let at = root;
-  for (const part of clean.split('/').filter((one) => one !== '' && one !== '.')) {
-    const next = join(at, part);
-    if (!(await lstat(next).catch(() => undefined))) {
-      const { mode, uid, gid } = await stat(at);
-      await mkdir(next);
-      await lchown(next, uid, gid).catch(() => undefined);
-      await chmod(next, mode & 0o7777);
-    }
-    at = await realpath(next);
-    if (at !== root && !at.startsWith(root + sep)) {
-      throw new VolumeError(`subpath "${subPath}" not within volume path ${dirname(volumePath)}`);
-    }
-  }
-  return at;
 }

@@ -8,7 +8,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Gauge, Metrics } from '../../base/metrics.js';
 import { keyOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { homesOf, isFullyBound, SKEIN_DRIVER } from '../../api/storage/claims.js';
+import { boundVolumeOf, homesOf, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
@@ -88,7 +88,7 @@ export class VolumeUsage implements Service {
   async look(): Promise<void> {
     const seen: typeof this.shown = new Map();
     for (const claim of this.deps.claims.list()) {
-      const volume = isFullyBound(claim) ? this.deps.volumes.get('', claim.spec?.volumeName ?? '') : undefined;
+      const volume = boundVolumeOf(claim, (name) => this.deps.volumes.get('', name));
       if (!volume?.spec?.csi) continue;
       const { namespace = '', name = '' } = claim.metadata;
       const labels = { namespace, persistentvolumeclaim: name };

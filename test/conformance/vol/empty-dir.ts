@@ -33,7 +33,7 @@ const directory =
     const [mode, type] = (await pods.script('cd /test-volume; stat -c %a .; stat -f -c %T .', mounted, spec)).split(
       '\n',
     );
-    assert.equal(mode, '777');
+    assert.equal(mode, inMemory ? '1777' : '777');
     checkMedium(type, inMemory);
   };
 

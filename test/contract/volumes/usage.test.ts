@@ -13,7 +13,7 @@ import type { Event, PersistentVolumeClaim } from '../../../src/api/types/core-v
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { VolumeUsage } from '../../../src/node/volumes/usage.js';
-import { claim, onNode } from '../../unit/api/storage/objects.js';
+import { claim, onNode, refersTo } from '../../unit/api/storage/objects.js';
 import { harness, type Harness } from '../../unit/control/controllers/harness.js';
 
 const MIB = 2 ** 20;
@@ -53,7 +53,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     );
     h.client.seed(PERSISTENTVOLUMES, {
       metadata: { name: 'pv' },
-      spec: { ...onNode('a'), csi: { driver: SKEIN_DRIVER, volumeHandle: 'pv' } },
+      spec: { ...refersTo('data', ''), ...onNode('a'), csi: { driver: SKEIN_DRIVER, volumeHandle: 'pv' } },
     });
     usage = new VolumeUsage(
       {

@@ -5,7 +5,6 @@ import { mkdir, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
-import { systemCommand } from '../../../src/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
 import {
@@ -65,7 +64,6 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
       {
         ...deps,
         client,
-        command: systemCommand,
         events: { event: (_pod, _type, reason, message) => void warnings.push(`${reason}: ${message}`) },
         objects: objectSource(client),
         tokens: { token: () => Promise.resolve('a token') },

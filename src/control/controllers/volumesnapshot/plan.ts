@@ -15,11 +15,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { newestDefault } from '../../../api/default-object.js';
 import { Quantity } from '../../../api/quantity.js';
-import { isFullyBound } from '../../../api/storage/claims.js';
+import { boundVolumeOf } from '../../../api/storage/claims.js';
 import {
   BEING_DELETED,
   CONTENT_FINALIZER,
   DEFAULT_SNAPSHOT_CLASS,
+  isContentOf,
   SNAPSHOT_FINALIZER,
   VOLUMESNAPSHOTS,
   type VolumeSnapshot,
@@ -59,11 +60,6 @@ const fail = (message: string): SnapshotStep => ({ type: 'fail', message });
 const contentNameOf = ({ metadata, spec }: VolumeSnapshot): string =>
   spec.source.volumeSnapshotContentName ?? `snapcontent-${metadata.uid}`;
 
-const isMeantFor = ({ spec }: VolumeSnapshotContent, { metadata }: VolumeSnapshot): boolean => {
-  const { namespace, name, uid } = spec.volumeSnapshotRef;
-  return namespace === metadata.namespace && name === metadata.name && (!uid || uid === metadata.uid);
-};
-
 export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): SnapshotStep {
   const { metadata, spec } = snapshot;
   const content = view.content(contentNameOf(snapshot));
@@ -73,7 +69,7 @@ export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): Snap
   }
   if (!finalizers.includes(SNAPSHOT_FINALIZER)) return { type: 'protect' };
   if (content) {
-    if (!isMeantFor(content, snapshot)) return fail(`content ${content.metadata.name} is meant for another snapshot`);
+    if (!isContentOf(content, snapshot)) return fail(`content ${content.metadata.name} is meant for another snapshot`);
     const claimed = claimedBy(snapshot, content);
     if (!isDeepStrictEqual(claimed, content)) return { type: 'claim-content', content: claimed };
     const status = statusFrom(content);
@@ -111,7 +107,7 @@ function planLeaving(
   content: VolumeSnapshotContent | undefined,
   view: SnapshotView,
 ): SnapshotStep {
-  if (!content || !isMeantFor(content, snapshot)) return { type: 'release' };
+  if (!content || !isContentOf(content, snapshot)) return { type: 'release' };
   const isMarked = content.metadata.annotations?.[BEING_DELETED] !== undefined;
   if (!isMarked) {
     const isAwaited = snapshot.status?.readyToUse && view.claims().some((claim) => waitsFor(claim, snapshot));
@@ -130,7 +126,7 @@ function planNew(snapshot: VolumeSnapshot, claimName: string, view: SnapshotView
   const { metadata, spec } = snapshot;
   const claim = view.claim(claimName);
   if (!claim) return fail(`snapshot controller failed to update ${claimName}: persistentvolumeclaim not found`);
-  const volume = isFullyBound(claim) ? view.volume(claim.spec?.volumeName ?? '') : undefined;
+  const volume = boundVolumeOf(claim, (name) => view.volume(name));
   if (!volume) return fail(`the PVC ${claimName} is not yet bound to a PV, will not attempt to take a snapshot`);
   const { driver, volumeHandle } = volume.spec?.csi ?? {};
   if (driver === undefined || volumeHandle === undefined) {

@@ -12,6 +12,7 @@ import {
   foreignClaimText,
   homesOf,
   isFullyBound,
+  isMeantFor,
   requestOf,
   waitsForConsumer,
 } from '../../../api/storage/claims.js';
@@ -54,6 +55,9 @@ export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Barred 
     if (isFullyBound(claim)) {
       const present = view.volumes.get('', claim.spec?.volumeName ?? '');
       if (!present) return { barred: `persistentvolume "${claim.spec?.volumeName}" not found` };
+      if (present.spec?.claimRef && !isMeantFor(present, claim)) {
+        return { barred: `persistentvolume "${present.metadata.name}" is bound to another claim` };
+      }
       bound.push(present);
     } else if (waitsForConsumer(view.classes.get('', storageClassOf(claim))) && !claim.spec?.volumeName) {
       open.push(claim);

@@ -35,7 +35,7 @@ import type { CsiVolumes } from '../csi/csi-volumes.js';
 import { mountNfs } from '../nfs/nfs-mount.js';
 import { VolumeError } from '../payloads.js';
 import type { VolumePool } from '../pool/volume-pool.js';
-import { giveToGroup } from './ownership.js';
+import { applyFsGroup } from './ownership.js';
 
 export interface MountedClaim {
   readonly path: string;
@@ -97,7 +97,7 @@ export class ClaimVolumes implements ClaimMounter {
     const path = await this.pathOf(bound, directory);
     const security = pod.spec?.securityContext;
     const owned = bound.spec?.hostPath === undefined && bound.spec?.nfs === undefined && !readOnly;
-    if (owned && security) await giveToGroup(this.deps.command, path, security, join(directory, 'owned'));
+    if (owned && security) await applyFsGroup(path, security, join(directory, 'owned'));
     return { path, readOnly };
   }
 

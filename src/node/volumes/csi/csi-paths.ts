@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { pathSegment } from '../safe-paths.js';
 
 /** `vol_data.json`, with upstream's names. */
 export interface VolumeNote {
@@ -27,12 +28,20 @@ export class CsiPaths {
 
   /** Where a driver shows a volume to the node. */
   staging(driver: string, handle: string): string {
-    return join(this.root, 'plugins', 'kubernetes.io', 'csi', driver, hash(handle), 'globalmount');
+    return join(
+      this.root,
+      'plugins',
+      'kubernetes.io',
+      'csi',
+      pathSegment('driver name', driver),
+      hash(handle),
+      'globalmount',
+    );
   }
 
   /** Where it shows it for one pod. */
   target(uid: string, name: string): string {
-    return join(this.volumesOf(uid), name, 'mount');
+    return join(this.volumesOf(uid), pathSegment('volume name', name), 'mount');
   }
 
   async note(path: string, note: VolumeNote): Promise<void> {
@@ -56,7 +65,7 @@ export class CsiPaths {
   }
 
   podDirectory(uid: string): string {
-    return join(this.root, 'pods', uid);
+    return join(this.root, 'pods', pathSegment('pod uid', uid));
   }
 
   /** Whether a mount point is one of the volume's places here. */

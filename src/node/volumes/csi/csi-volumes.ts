@@ -14,7 +14,6 @@
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
-import type { Command } from '../../../host/command.js';
 import { KeyedMutex } from '../keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
@@ -24,7 +23,7 @@ import type { PersistentVolume, PersistentVolumeClaim, Pod, Volume } from '../..
 import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
-import { giveToGroup } from '../claims/ownership.js';
+import { applyFsGroup } from '../claims/ownership.js';
 import type { ObjectSource } from '../object-source.js';
 import { mountPoints } from '../mounts.js';
 import { VolumeError } from '../payloads.js';
@@ -49,7 +48,6 @@ import { tellInUse } from './node-object.js';
 export interface CsiVolumesDeps {
   readonly client: Client;
   readonly clock: Clock;
-  readonly command: Command;
   readonly events: Pick<EventRecorder, 'event'>;
   readonly objects: ObjectSource;
   readonly tokens: Pick<ServiceAccountTokens, 'token'>;
@@ -216,7 +214,7 @@ export class CsiVolumes {
     }
     const security = pod.spec?.securityContext;
     if (security && !isReadOnly && ownsFiles(volume, driver.can, declared)) {
-      await giveToGroup(this.deps.command, target, security, join(directory, 'owned'));
+      await applyFsGroup(target, security, join(directory, 'owned'));
     }
     return { path: target, readOnly: isReadOnly };
   }

@@ -24,6 +24,7 @@ import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../..
 import {
   ANNOTATION,
   annotationOf,
+  boundVolumeOf,
   capacityOf,
   COPIES,
   DATA_FINALIZER,
@@ -111,7 +112,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     const claim = claims.get(namespace, name);
     if (!claim || claim.metadata.deletionTimestamp) return;
     if (!isFullyBound(claim)) return provision(claim);
-    const volume = volumes.get('', claim.spec?.volumeName ?? '');
+    const volume = boundVolumeOf(claim, (bound) => volumes.get('', bound));
     if (volume && isHere(volume) && grows(claim)) return expand(claim, volume);
   }
 

@@ -1,8 +1,9 @@
 /** NFS exports, mounted for each pod below its own directory. */
-import { mkdir, readFile } from 'node:fs/promises';
-import { isIPv6 } from 'node:net';
+import { mkdir } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import type { NFSVolumeSource } from '../../../api/types/core-v1.js';
+import { mountArguments, nfsSource, parseMountOptions } from '../mount-arguments.js';
+import { isMountPoint } from '../mounts.js';
 import { VolumeError } from '../payloads.js';
 
 /** A server that does not answer must not hold the pod's worker for ever. */
@@ -14,12 +15,10 @@ export async function mountNfs(
   mountOptions: readonly string[],
   target: string,
 ): Promise<string> {
-  const mounts = await readFile('/proc/self/mounts', 'utf8');
-  if (mounts.split('\n').some((line) => line.split(' ')[1] === target.replaceAll(' ', '\\040'))) return target;
+  if (await isMountPoint(target)) return target;
+  const options = parseMountOptions([...mountOptions, ...(readOnly ? ['ro'] : [])]);
+  const args = mountArguments('nfs', options, nfsSource(server, path), target);
   await mkdir(target, { recursive: true });
-  const options = [...mountOptions, ...(readOnly ? ['ro'] : [])];
-  const host = isIPv6(server) ? `[${server}]` : server;
-  const args = ['-t', 'nfs', ...(options.length > 0 ? ['-o', options.join(',')] : []), '--', `${host}:${path}`, target];
   try {
     await runOrThrow(command, 'mount', args, { timeoutMs: TIMEOUT_MS });
   } catch (error) {

@@ -3,6 +3,7 @@ import { open, stat } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { deviceSource, mountArguments, parseMountOptions } from '../mount-arguments.js';
 import { PoolError } from './volume-pool.js';
 
 export interface PoolDisk {
@@ -19,6 +20,9 @@ const runner =
   (command: Command) =>
   async (program: string, ...args: readonly string[]): Promise<string> =>
     (await runOrThrow(command, program, args, { timeoutMs: TIMEOUT_MS })).trim();
+
+const btrfsArguments = (options: string, device: string, target: string) =>
+  mountArguments('btrfs', parseMountOptions([options]), deviceSource(device), target);
 
 /** Made when it is missing, with the size that `bytes` says. */
 export async function mountFile({ command, log, mount }: PoolDisk, file: string, bytes: () => Promise<number>) {
@@ -39,7 +43,7 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
     const present = await run('losetup', '--associated', file, '--noheadings', '--output', 'NAME');
     const device = present.split('\n')[0] || (await run('losetup', '--find', '--show', file));
     // Gaps that are given back at once must be allocated anew by the next write, which costs every fsync a quarter more. The pool trims.
-    await run('mount', '-t', 'btrfs', '-o', 'noatime,nodiscard', device, mount);
+    await run('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
     // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
     await command.run('losetup', ['--direct-io=on', device]);
     // While it is mounted it stays; afterwards nobody has to think of it.
@@ -68,7 +72,7 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
       await run('mkfs.btrfs', '--quiet', '--label', LABEL, device);
       log.info('made a file system for volumes', { device });
     }
-    await run('mount', '-t', 'btrfs', '-o', 'noatime', device, mount);
+    await run('mount', ...btrfsArguments('noatime', device, mount));
   } catch (error) {
     throw error instanceof PoolError ? error : refuse(errorText(error), error);
   }

@@ -27,7 +27,7 @@ users() {
   {
     grep -s -e "$1" /proc/self/mountinfo | sed 's/^/own /'
     timeout -s KILL 2 stat -L -c 'root %d:%i %n' /proc/self/root/ /proc/[0-9]*/root/ 2>/dev/null
-    grep -H -s -e "$1" /proc/[0-9]*/mountinfo | grep -v 'kubernetes.io[~/]csi'
+    grep -H -s -e "$1" /proc/[0-9]*/mountinfo | grep -v -e 'kubernetes.io[~/]csi' -e '/pods/[^/ ]*/volume-subpaths/'
   } | awk '
     $1 == "own" { own[$6] = 1; next }
     { split($1 == "root" ? $3 : $1, path, "/"); pid = path[3] }
@@ -129,6 +129,7 @@ export class Guard {
   }
 
   async release(volume: string): Promise<void> {
+    checkVolumeName(volume);
     await this.turns.take(volume, () => rm(join(this.directory, `${volume}.hold`), { force: true }));
     await rm(this.frozenFile(volume), { force: true });
     await rm(this.endedFile(volume), { force: true });

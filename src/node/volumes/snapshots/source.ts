@@ -1,8 +1,9 @@
 /** Where the content of a new volume comes from: `dataSource` of its claim, a snapshot or another claim. */
 import { isNotFound } from '../../../api/errors.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
-import { capacityOf, homesOf, isFullyBound, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { boundVolumeOf, capacityOf, homesOf, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import {
+  isContentOf,
   VOLUMESNAPSHOTCONTENTS,
   VOLUMESNAPSHOTS,
   type VolumeSnapshot,
@@ -27,6 +28,8 @@ export async function findSource(
   if (!source) return undefined;
   const { apiGroup = '', kind, name } = source;
   const namespace = claim.metadata.namespace ?? '';
+  if ((claim.spec?.dataSourceRef?.namespace || namespace) !== namespace)
+    throw refuse('a data source in another namespace is not supported');
   try {
     if (apiGroup === VOLUMESNAPSHOTS.group && kind === 'VolumeSnapshot') {
       return await fromSnapshot(client, claim, await client.get<VolumeSnapshot>(VOLUMESNAPSHOTS, namespace, name));
@@ -39,7 +42,7 @@ export async function findSource(
       );
     }
   } catch (error) {
-    if (isNotFound(error)) throw refuse(`the source ${kind} ${namespace}/${name} is not there`);
+    if (isNotFound(error)) throw refuse(`the source ${kind} ${namespace}/${name} was not found`);
     throw error;
   }
   throw refuse(`a volume cannot be made from a ${kind}: from a VolumeSnapshot or a PersistentVolumeClaim`);
@@ -49,6 +52,9 @@ async function fromSnapshot(client: Client, claim: PersistentVolumeClaim, snapsh
   const named = snapshot.status?.boundVolumeSnapshotContentName;
   if (!named || !snapshot.status?.readyToUse) throw refuse(`snapshot ${snapshot.metadata.name} is not ready`);
   const content = await client.get<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, '', named);
+  if (!isContentOf(content, snapshot)) {
+    throw refuse(`snapshot ${snapshot.metadata.name} is not bound to the VolumeSnapshotContent ${named}`);
+  }
   if (content.spec.driver !== SKEIN_DRIVER) {
     throw refuse(`snapshot ${snapshot.metadata.name} was taken by ${content.spec.driver}, not by ${SKEIN_DRIVER}`);
   }
@@ -57,7 +63,7 @@ async function fromSnapshot(client: Client, claim: PersistentVolumeClaim, snapsh
 }
 
 function fromClaim(claim: PersistentVolumeClaim, other: PersistentVolumeClaim, volumes: Lister<PersistentVolume>) {
-  const volume = isFullyBound(other) ? volumes.get('', other.spec?.volumeName ?? '') : undefined;
+  const volume = boundVolumeOf(other, (name) => volumes.get('', name));
   if (!volume) throw refuse(`the source PVC ${other.metadata.name} is not bound yet`);
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) {
     throw refuse(`the volume of the source PVC ${other.metadata.name} was not made by ${SKEIN_DRIVER}`);

@@ -45,8 +45,12 @@ export class NodePods {
   }
 
   usesVolume(node: string, name: string): boolean {
-    const claim = (this.find('persistentvolumes', '', name) as PersistentVolume | undefined)?.spec?.claimRef;
-    return claim !== undefined && this.usesClaim(node, claim.namespace ?? '', claim.name ?? '');
+    const holder = (this.find('persistentvolumes', '', name) as PersistentVolume | undefined)?.spec?.claimRef;
+    if (!holder) return false;
+    const { namespace = '', name: claimName = '', uid } = holder;
+    // A released volume still names its deleted claim, and somebody else may have that name now.
+    if (uid && uid !== this.find('persistentvolumeclaims', namespace, claimName)?.metadata.uid) return false;
+    return this.usesClaim(node, namespace, claimName);
   }
 
   isAttachment(node: string, name: string): boolean {
@@ -72,6 +76,7 @@ export class NodePods {
     const name = claim?.spec?.volumeName;
     const volume = name ? (this.find('persistentvolumes', '', name) as PersistentVolume | undefined) : undefined;
     const holder = volume?.spec?.claimRef;
+    if (holder?.uid && holder.uid !== claim?.metadata.uid) return undefined;
     return holder?.namespace === namespace && holder.name === claimName ? volume : undefined;
   }
 

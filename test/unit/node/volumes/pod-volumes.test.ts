@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, mkdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, mkdir, readdir, readFile, readlink, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ConfigMap, Pod, Volume } from '../../../../src/api/types/core-v1.js';
-import { PodVolumes, resolveSubPath } from '../../../../src/node/volumes/pod-volumes.js';
+import { PodVolumes } from '../../../../src/node/volumes/pod-volumes.js';
 
 const FACTS = { nodeName: 'a', hostIps: ['192.0.2.1'], podIps: [], allocatable: { cpu: '2' } };
 
@@ -123,8 +123,44 @@ describe('pod volumes', () => {
     const path = await mount({ name: 'v', emptyDir: {} });
     await mkdir(join(root, 'outside'));
     await symlink(join(root, 'outside'), join(path, 'link'));
-    await assert.rejects(resolveSubPath(path, 'link/x'), /not within volume path/);
-    await assert.rejects(resolveSubPath(path, '../x'), /without '\.\.'/);
-    assert.equal(await resolveSubPath(path, 'a/b'), join(path, 'a/b'));
+    await symlink(join(root, 'nothing'), join(path, 'dangling'));
+    const subPath = (text: string) =>
+      volumes.subPath('u-1', {
+        volumeName: 'v',
+        volumePath: path,
+        subPath: text,
+        container: 'c',
+        index: 0,
+        isShared: false,
+      });
+    await assert.rejects(subPath('link/x'), /not within volume path/);
+    await assert.rejects(subPath('dangling/x'), /unexpected symbolic link/);
+    await assert.rejects(subPath('../x'), /without '\.\.'/);
+    assert.equal(await subPath('a/b'), join(path, 'a/b'));
+    assert.deepEqual(await readdir(join(root, 'outside')), []);
+  });
+
+  it('refuses volume names that are not one path component', async () => {
+    for (const name of ['../../../../evil', '..', 'a/b', '', 'a\nb']) {
+      await assert.rejects(mount({ name, emptyDir: {} }), /invalid volume name/);
+    }
+    await assert.rejects(volumes.write('u-1', '../../evil', '', 0o644), /not a file of the pod/);
+    assert.deepEqual(await readdir(root), []);
+  });
+
+  it('cleans item paths', async () => {
+    const path = await mount({ name: 'v', configMap: { name: 'c', items: [{ key: 'one', path: './a//b' }] } });
+    assert.equal(await readFile(join(path, 'a/b'), 'utf8'), '1');
+  });
+
+  it('removes files whose names are not UTF-8', async () => {
+    const path = await mount({ name: 'v', emptyDir: {} });
+    await writeFile(Buffer.from(`${path}/\xff\xfe`, 'latin1'), '');
+    await volumes.clean('u-1');
+    assert.deepEqual(await volumes.known(), []);
+  });
+
+  it('gives a memory-backed emptyDir the sticky bit', async () => {
+    assert.equal((await stat(await mount({ name: 'v', emptyDir: { medium: 'Memory' } }))).mode & 0o7777, 0o1777);
   });
 });

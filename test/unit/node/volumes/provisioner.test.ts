@@ -172,7 +172,7 @@ describe('volumes of a machine', () => {
     await make('lost', '1Gi', { dataSource: { ...dataSource, name: 'nobody' } });
     const texts = (await said('ProvisioningFailed')).join('\n');
     assert.match(texts, /requested volume size 1073741824 is less than the size 2147483648 for the source PVC/);
-    assert.match(texts, /the source PersistentVolumeClaim ns\/nobody is not there/);
+    assert.match(texts, /the source PersistentVolumeClaim ns\/nobody was not found/);
   });
 
   it('are plain directories where their class says so, which a backup puts back as such', async () => {

@@ -84,6 +84,16 @@ describe('the node authorizer', () => {
     assert.equal(allows({ resource: 'persistentvolumes', namespace: '', name: 'other' }), false);
     assert.equal(allows({ namespace: 'kube-system', name: 'stage' }), true);
     assert.equal(allows({ namespace: 'ns', name: 'stage' }), false);
+    // The volume of an earlier claim with the same name.
+    objects.set('persistentvolumes pv', {
+      metadata: {},
+      spec: {
+        claimRef: { namespace: 'ns', name: 'data', uid: 'deleted' },
+        csi: { nodeStageSecretRef: { namespace: 'kube-system', name: 'stage' } },
+      },
+    });
+    assert.equal(allows({ resource: 'persistentvolumes', namespace: '', name: 'pv' }), false);
+    assert.equal(allows({ namespace: 'kube-system', name: 'stage' }), false);
   });
 
   it('gives it its own Node, Lease and CSINode, and lists of its own pods', () => {

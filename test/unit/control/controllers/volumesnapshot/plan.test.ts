@@ -8,10 +8,10 @@ import {
   type VolumeSnapshotContent,
 } from '../../../../../src/api/storage/snapshots.js';
 import { planSnapshot, type SnapshotView } from '../../../../../src/control/controllers/volumesnapshot/plan.js';
-import { claim, volume } from '../../../api/storage/objects.js';
+import { claim, refersTo, volume } from '../../../api/storage/objects.js';
 
 const bound = claim('data', '1Gi', { volumeName: 'v' }, { 'pv.kubernetes.io/bind-completed': 'yes' });
-const made = volume('v', '1Gi', { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' } });
+const made = volume('v', '1Gi', { ...refersTo('data'), csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' } });
 const snapshotClass: VolumeSnapshotClass = {
   metadata: { name: 'skein', annotations: { [DEFAULT_SNAPSHOT_CLASS]: 'true' } },
   driver: SKEIN_DRIVER,
@@ -47,6 +47,16 @@ describe('a VolumeSnapshot', () => {
     assert.equal(content.volumeSnapshotRef.uid, 'u');
   });
 
+  it("is not taken through a claim that only names another claim's volume", () => {
+    for (const claimRef of [
+      { namespace: 'other', name: 'data', uid: 'theirs' },
+      { namespace: 'ns', name: 'data', uid: 'deleted' },
+    ]) {
+      const step = planSnapshot(snapshot(), view({ volume: () => ({ ...made, spec: { ...made.spec, claimRef } }) }));
+      assert.equal(step.type, 'fail');
+    }
+  });
+
   it('shows what its content says, in its own units', () => {
     const status = {
       readyToUse: true,
@@ -69,7 +79,7 @@ describe('a VolumeSnapshot', () => {
     const cases: [VolumeSnapshot, Partial<SnapshotView>, RegExp][] = [
       [snapshot({ source: { persistentVolumeClaimName: 'none' } }), {}, /persistentvolumeclaim not found/],
       [snapshot(), { claim: () => claim('data') }, /is not yet bound to a PV/],
-      [snapshot(), { volume: () => volume('v') }, /not made by a CSI driver/],
+      [snapshot(), { volume: () => volume('v', '1Gi', refersTo('data')) }, /not made by a CSI driver/],
       [snapshot({ volumeSnapshotClassName: 'other' }), {}, /"other" not found/],
       [snapshot(), { classes: () => [{ ...snapshotClass, driver: 'd' }] }, /is for d, and the volume is of/],
       [snapshot({ source: { volumeSnapshotContentName: 'c' } }), {}, /VolumeSnapshotContent c not found/],
