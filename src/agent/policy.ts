@@ -126,9 +126,9 @@ export function guarded(runtime: Runtime, policies: Pick<NodePolicies, 'ready'>)
       protect(sandbox);
       return sandbox;
     },
-    async createContainer(config) {
+    async createContainer(config, warn) {
       if (!sandboxes.has(config.sandboxId)) await adopt(config.pod, config.sandboxId);
-      const id = await runtime.createContainer(config);
+      const id = await runtime.createContainer(config, warn);
       created.set(id, config.sandboxId);
       return id;
     },

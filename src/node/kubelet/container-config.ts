@@ -12,7 +12,7 @@ import { ContainerConfigError, environmentOf, expand, type Environment } from '.
 import type { Action } from './plan.js';
 import { publicImageId } from '../images/reference.js';
 import { identityOf } from './pod-model.js';
-import { appArmorOf, seccompOf, userOf, verifyNonRoot } from './security.js';
+import { appArmorOf, appArmorProfile, seccompOf, userOf, verifyNonRoot } from './security.js';
 
 export interface ConfigContext {
   readonly pod: Pod;
@@ -61,6 +61,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     noNewPrivileges: own.allowPrivilegeEscalation === false,
     seccomp: await seccompOf(pod, spec, context.seccompDirectories),
     appArmor: appArmorOf(pod, spec),
+    requiresAppArmor: appArmorProfile(pod, spec)?.type === 'RuntimeDefault',
     seLinux: own.seLinuxOptions ?? pod.spec?.securityContext?.seLinuxOptions,
     stdin: spec.stdin ?? false,
     stdinOnce: spec.stdinOnce ?? false,

@@ -224,7 +224,7 @@ export class ContainerStarter {
     const { pod } = state;
     const volumes = await this.volumesOf(state);
     const processesOf = this.targetOf(state, start);
-    return this.deps.runtime.createContainer({
+    const config = {
       ...(await containerConfig({
         pod,
         start,
@@ -238,7 +238,9 @@ export class ContainerStarter {
         seccompDirectories: this.deps.node.seccompDirectories ?? [],
       })),
       processesOf,
-    });
+    };
+    const warn = (message: string) => this.deps.event(pod, 'Warning', 'RuntimeWarning', message, config.name);
+    return this.deps.runtime.createContainer(config, warn);
   }
 
   /** The container that an ephemeral one was added to look at (`kubectl debug --target`). */

@@ -25,7 +25,8 @@ export function verifyNonRoot(pod: Pod, spec: Container, image: Pick<Image, 'use
     throw new ContainerConfigError(`container's runAsUser breaks non-root policy ${where}`);
   }
   const [user = ''] = image.user.split(':');
-  if (user === '' || user === '0') {
+  // `00` is root too, and so is an id that wraps around to 0 in 32 bits.
+  if (user === '' || (/^\d+$/.test(user) && BigInt.asUintN(32, BigInt(user.slice(-32))) === 0n)) {
     throw new ContainerConfigError(`container has runAsNonRoot and image will run as root ${where}`);
   }
   if (!/^\d+$/.test(user)) {

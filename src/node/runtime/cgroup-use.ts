@@ -81,7 +81,9 @@ export async function readCgroup(
       .join(':');
   const memory = pathOf('memory');
   const nameOf = await disksIn(proc);
-  if (memory !== undefined && memory !== '/') return readV1(groups, memory, pathOf, nameOf);
+  // The memory controller may be switched off (Raspberry Pi OS): CPU time is still counted.
+  const v1 = memory ?? pathOf('cpuacct');
+  if (v1 !== undefined && v1 !== '/') return readV1(groups, v1, pathOf, nameOf);
   const unified = lines.find(([number, controllers]) => number === '0' && controllers === '')?.[2];
   return unified === undefined || unified === '/' ? undefined : readV2(join(groups, unified), unified, nameOf);
 }
@@ -91,7 +93,7 @@ async function readV2(folder: string, id: string, nameOf: (numbers: string) => s
   const [cpu = '', current = '', stat = '', swap = '', io = '', pids = ''] = await Promise.all(
     names.map((name) => read(join(folder, name))),
   );
-  if (current === '') return undefined;
+  if (current === '' && cpu === '') return undefined;
   const [ofCpu, ofMemory] = [figures(cpu), figures(stat)];
   return {
     id,
@@ -125,7 +127,7 @@ async function readV1(
     file('blkio', 'blkio.throttle.io_serviced'),
     file('pids', 'pids.current'),
   ]);
-  if (usage === '') return undefined;
+  if (usage === '' && time === '') return undefined;
   const [ofMemory, ofCpu] = [figures(stat), figures(cpu)];
   return {
     id,

@@ -8,6 +8,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 const FILE = '/proc/self/oom_score_adj';
 const LOWEST = -1000;
 
+/** Lowering the score takes CAP_SYS_RESOURCE, as raising a hard resource limit does. */
+export const mayRaiseLimits = (lowestScore: number): boolean => lowestScore === LOWEST;
+
 /** The lowest permitted score: -1000, or this process' own where it cannot be lowered. Assumes the engine's host. */
 export async function lowestOomScore(): Promise<number> {
   const own = Number.parseInt(await readFile(FILE, 'utf8').catch(() => '0'), 10) || 0;

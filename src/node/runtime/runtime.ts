@@ -116,14 +116,17 @@ export interface ContainerConfig {
   readonly seccomp?: string | undefined;
   /** `unconfined`, or a profile that the kernel has, by name; the engine's own unless told. */
   readonly appArmor?: string | undefined;
+  /** The pod asked for the runtime's default AppArmor profile: the container must not run without one. */
+  readonly requiresAppArmor?: boolean;
   readonly seLinux?: SeLinuxLabel | undefined;
   readonly stdin: boolean;
   readonly stdinOnce: boolean;
   readonly tty: boolean;
-  /** The signal that asks it to stop, `SIGTERM` unless the image says otherwise. */
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
 }
+
+export type Warn = (message: string) => void;
 
 export type ContainerState = 'created' | 'running' | 'exited' | 'unknown';
 
@@ -238,7 +241,8 @@ export interface Runtime {
   stopSandbox(id: string): Promise<void>;
   removeSandbox(id: string): Promise<void>;
 
-  createContainer(config: ContainerConfig): Promise<string>;
+  /** `warn` is told of settings that this machine cannot enforce, such as a memory limit without the memory cgroup. */
+  createContainer(config: ContainerConfig, warn?: Warn): Promise<string>;
   startContainer(id: string): Promise<void>;
   /** Asks it to stop and kills it after `graceSeconds`. Resolves when it is gone. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;

@@ -160,7 +160,7 @@ describe('containerd under pods', function () {
         return then();
       };
       const program = new OciProgram({ client: { call }, log: silentLogger }, 'auto', 'left');
-      return { reached: reached.promise, chosen: program.runtime(false, () => ({})) };
+      return { reached: reached.promise, chosen: program.runtime({ bySystemd: false }, () => ({})) };
     };
     try {
       await trial(() => new Promise(() => undefined)).reached;

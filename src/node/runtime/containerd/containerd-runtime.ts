@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { systemCommand, type Command } from '../../../host/command.js';
 import { readCgroup } from '../cgroup-use.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
@@ -28,6 +29,7 @@ import type {
   RuntimeEvent,
   Sandbox,
   SandboxConfig,
+  Warn,
 } from '../runtime.js';
 import { METHODS, timestampMs, type Timestamp } from './api.js';
 import { ContainerdClient, unlessGone } from './client.js';
@@ -41,6 +43,7 @@ import { readLog } from './logs.js';
 import { containerOf, signalNumber } from './observation.js';
 import { Records } from './records.js';
 import { Sandboxes } from './sandboxes.js';
+import { SharedMemory } from './shared-memory.js';
 import { discardTask, KILL_MS } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
 
@@ -63,6 +66,8 @@ export interface ContainerdRuntimeDependencies {
   readonly log: Logger;
   /** Absent: pods have no network but loopback. */
   readonly network?: PodNetwork;
+  /** Runs `mount`, `cp` and `apparmor_parser`; absent: as children of this process. */
+  readonly command?: Command;
 }
 
 type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: readonly Container[] };
@@ -77,6 +82,7 @@ export class ContainerdRuntime implements Runtime {
   private readonly images: ContainerdImages;
   private readonly containers: Containers;
   private readonly launcher: Launcher;
+  private readonly sharedMemory: SharedMemory;
   private readonly commands: Commands;
   private readonly sandboxes: Sandboxes;
   private readonly resolvConfs: ResolvConfFiles;
@@ -98,7 +104,10 @@ export class ContainerdRuntime implements Runtime {
     this.containers = new Containers({ ...deps, client }, records, scope, ({ facts }) => this.emit(facts.pod.uid));
     const { images, containers } = this;
     const settings = { directory: join(stateDirectory, 'programs'), scope, log: options.log ?? LOG, program };
-    this.launcher = new Launcher({ ...deps, client, images, containers }, settings);
+    const { command = systemCommand } = deps;
+    const sharedMemory = new SharedMemory(command, join(stateDirectory, 'shm'), scope);
+    this.sharedMemory = sharedMemory;
+    this.launcher = new Launcher({ ...deps, client, images, containers, command, sharedMemory }, settings);
     this.commands = new Commands(client, deps.clock, (id) => records.folderOf(id));
     this.sandboxes = new Sandboxes(deps, containers, stateDirectory);
     this.resolvConfs = new ResolvConfFiles(stateDirectory);
@@ -117,7 +126,7 @@ export class ContainerdRuntime implements Runtime {
     const all = await this.containers.all();
     const ids = new Set(all.map(({ id }) => id));
     await this.containers.records.sweep(ids);
-    await this.launcher.sweep(ids);
+    await this.sharedMemory.sweep(ids);
     const paths = [...all.map(({ facts }) => facts.sandbox), ...this.sandboxes.lone.list()].map(
       (one) => one?.resolvConfPath ?? '',
     );
@@ -186,7 +195,7 @@ export class ContainerdRuntime implements Runtime {
     await this.resolvConfs.remove(path);
   }
 
-  async createContainer(config: ContainerConfig): Promise<string> {
+  async createContainer(config: ContainerConfig, warn?: Warn): Promise<string> {
     const lone = this.sandboxes.lone.get(config.sandboxId);
     // What joins a pod of one container (`kubectl debug`) joins that one.
     const running = lone && !lone.hostNetwork ? this.sandboxes.runningIn(lone.id) : undefined;
@@ -197,7 +206,7 @@ export class ContainerdRuntime implements Runtime {
     const facts =
       running && lone ? { ...running.facts, sandbox: { ...lone, shareProcessNamespace: false } } : sandbox?.facts;
     const joined = sandbox && facts ? { id: sandbox.id, facts, pid: sandbox.pid } : undefined;
-    return (await this.launcher.createContainer(config, running ? undefined : lone, joined, seen)).id;
+    return (await this.launcher.createContainer(config, running ? undefined : lone, joined, seen, warn)).id;
   }
 
   async startContainer(id: string): Promise<void> {
@@ -350,6 +359,8 @@ export class ContainerdRuntime implements Runtime {
   }
 
   private async signal(containerId: string, signal: number): Promise<void> {
+    const known = this.containers.get(containerId);
+    if (known && signal === SIGKILL) known.killed = true;
     // It may have ended, which some versions call not found, and others a failure.
     await this.client.call(METHODS.kill, { containerId, signal }).catch(() => undefined);
   }

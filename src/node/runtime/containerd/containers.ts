@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../oom.js';
 import type { ContainerConfig, PodIdentity, SandboxConfig } from '../runtime.js';
 import { METHODS, STATUS, timestampMs, type Any, type FileSystemMount, type Timestamp } from './api.js';
 import type { ContainerdClient } from './client.js';
@@ -18,6 +19,8 @@ export interface Facts {
   readonly pod: PodIdentity;
   readonly attempt: number;
   readonly annotations: Readonly<Record<string, string>>;
+  /** Its image declares volumes, which are filled before it starts. */
+  readonly hasVolumes?: boolean;
   /** Of a sandbox. */
   readonly sandbox?: Pick<
     SandboxConfig,
@@ -40,6 +43,10 @@ export interface Known {
   pid: number;
   /** Its file system, from when it was made until it starts. */
   rootfs?: readonly FileSystemMount[] | undefined;
+  /** Known for containers that this process started. */
+  cgroup?: MemoryCgroup | undefined;
+  /** This process sent it SIGKILL. */
+  killed?: boolean;
   /** Counts what was learned of it. */
   changes: number;
   /** Its end is being written down. */
@@ -50,6 +57,7 @@ const EXTENSION = 'skein.dev/container';
 export const SCOPE_LABEL = 'skein.dev/scope';
 /** Of what ended without anybody seeing it, such as with its machine. */
 const UNSEEN_EXIT = 255;
+const SIGKILL_EXIT = 137;
 
 interface ListedContainer {
   readonly id: string;
@@ -129,6 +137,7 @@ export class Containers {
   }
 
   async began(known: Known, pid: number, startedAtMs: number): Promise<void> {
+    if (known.facts.container) known.cgroup = await memoryCgroupOf(known.id, pid);
     known.pid = pid;
     await this.write(known, { ...known.course, startedAtMs });
   }
@@ -143,7 +152,10 @@ export class Containers {
     if (hasEnded(known)) return;
     known.ending ??= (async () => {
       try {
-        await this.write(known, { ...known.course, exitCode, finishedAtMs });
+        // containerd's OOM event can come after the exit, or never.
+        const isSuspect = exitCode === SIGKILL_EXIT && !known.killed && !known.course.outOfMemory;
+        const cause = isSuspect && (await wasOomKilled(known.id, known.cgroup)) ? { outOfMemory: true } : {};
+        await this.write(known, { ...known.course, ...cause, exitCode, finishedAtMs });
         known.pid = 0;
         await releaseTask(this.deps.client, known.id);
       } finally {
@@ -156,7 +168,9 @@ export class Containers {
 
   async ranOutOfMemory(id: string): Promise<void> {
     const known = this.known.get(id);
-    if (known) await this.write(known, { ...known.course, outOfMemory: true });
+    if (!known || known.course.outOfMemory) return;
+    await this.write(known, { ...known.course, outOfMemory: true });
+    this.changed(known);
   }
 
   private async write(known: Known, course: Course): Promise<void> {

@@ -1,24 +1,31 @@
-/** What this machine allows containers, as far as containerd leaves that to those who ask it for them. */
-import { readFile, stat } from 'node:fs/promises';
-import { lowestOomScore } from '../oom-score.js';
+/** What this machine supports. containerd leaves finding that out to its clients. */
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
+import { openFilesLimit } from '../open-files.js';
 import type { Host } from './specification.js';
 
-/** Profiles that other engines bring along for containers in general. */
-const APPARMOR = ['cri-containerd.apparmor.d', 'docker-default'];
+/** The default AppArmor profiles of containerd's CRI plugin and of Docker. */
+const DEFAULT_PROFILES = ['cri-containerd.apparmor.d', 'docker-default'];
 
-export async function readHost(): Promise<Host> {
-  const read = (path: string) => readFile(path, 'utf8').catch(() => '');
+/** `root` is where `/sys`, `/proc` and `/run` are. */
+export async function readHost(root = ''): Promise<Host> {
+  const read = (path: string) => readFile(root + path, 'utf8').catch(() => '');
+  const has = (path: string) => existsSync(root + path);
   const profiles = (await read('/sys/kernel/security/apparmor/profiles')).split('\n').map((line) => line.split(' ')[0]);
-  const isOnlyVersion2 = (await read('/sys/fs/cgroup/cgroup.controllers')) !== '';
-  const hasSystemd = await stat('/run/systemd/system').then(
-    () => true,
-    () => false,
-  );
+  const cgroupV2 = has('/sys/fs/cgroup/cgroup.controllers');
+  const controllers = (await read('/sys/fs/cgroup/cgroup.controllers')).split(/\s/);
+  const lowestScore = await lowestOomScore();
   return {
-    lowestOomScore: await lowestOomScore(),
-    bySystemd: hasSystemd && isOnlyVersion2,
-    hidesGroups: isOnlyVersion2,
-    appArmor: APPARMOR.find((name) => profiles.includes(name)),
+    lowestOomScore: lowestScore,
+    openFiles: await openFilesLimit(mayRaiseLimits(lowestScore), `${root}/proc`),
+    bySystemd: cgroupV2 && has('/run/systemd/system'),
+    cgroupV2,
+    memoryCgroup: cgroupV2 ? controllers.includes('memory') : has('/sys/fs/cgroup/memory/memory.limit_in_bytes'),
+    // On cgroup v2, runc and crun accept "no swap" whether or not swap is accounted.
+    swapLimit: cgroupV2 || has('/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes'),
+    appArmor: DEFAULT_PROFILES.find((name) => profiles.includes(name)),
+    crunIsConfined: profiles.includes('crun'),
     capabilities: BigInt(`0x${/^CapBnd:\s*([\da-f]+)$/m.exec(await read('/proc/self/status'))?.[1] ?? '1ffffffffff'}`),
   };
 }

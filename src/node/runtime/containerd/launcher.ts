@@ -2,24 +2,28 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chmod, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
+import type { Command } from '../../../host/command.js';
 import { putProgram } from '../../../host/put-program.js';
 import type { LoneSandbox } from '../lone-sandboxes.js';
-import { RuntimeError, type ContainerConfig, type SandboxConfig } from '../runtime.js';
+import { RuntimeError, type ContainerConfig, type SandboxConfig, type Warn } from '../runtime.js';
 import { jsonAny, METHODS, type FileSystemMount } from './api.js';
+import { loadDefaultProfile } from './apparmor.js';
 import { alreadyExists, isNotFound, type ContainerdClient } from './client.js';
 import { extensionsOf, SCOPE_LABEL, type Containers, type Facts, type Known } from './containers.js';
 import { devicesAt } from './devices.js';
 import { makeFifos } from './fifos.js';
+import { createVolumes, fillVolumes, volumePaths } from './image-volumes.js';
 import type { ContainerdImages } from './images.js';
 import { ownPlatform } from './manifests.js';
 import { OciProgram, SPEC_TYPE } from './oci-program.js';
 import { checkPropagation } from './propagation.js';
+import type { SharedMemory } from './shared-memory.js';
 import { argumentsOf, containerSpecification, sandboxSpecification, type Host, type Place } from './specification.js';
 import { discardTask } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
@@ -41,14 +45,13 @@ export interface LauncherSettings {
   readonly program?: string | undefined;
 }
 
+const NO_MEMORY_CGROUP =
+  'The memory limit is not enforced: the memory cgroup is disabled. Add cgroup_enable=memory to the kernel command line.';
 const CLOSE_MS = 3_000;
 /** Users of images that are remembered. */
 const MAX_USERS = 200;
 /** Containers of one pod share the process that watches over them. */
 const GROUP = 'io.containerd.runc.v2.group';
-
-/** Where memory is a file system: a folder in it for each sandbox. */
-const SHARED_MEMORY = '/dev/shm';
 
 /** Whom a container joins. */
 export interface Joined {
@@ -59,6 +62,7 @@ export interface Joined {
 
 export class Launcher {
   private host: Host | undefined;
+  private ownAppArmor: string | undefined;
   private readonly users = new Map<string, ContainerUser>();
   private readonly program: OciProgram;
 
@@ -69,19 +73,12 @@ export class Launcher {
       readonly images: ContainerdImages;
       readonly containers: Containers;
       readonly log: Logger;
+      readonly command: Command;
+      readonly sharedMemory: SharedMemory;
     },
     private readonly settings: LauncherSettings,
   ) {
     this.program = new OciProgram(deps, settings.program, settings.scope);
-  }
-
-  /** Removes the memory of sandboxes that are gone. */
-  async sweep(ids: ReadonlySet<string>): Promise<void> {
-    const own = (await readdir(SHARED_MEMORY)).filter((name) => name.startsWith(this.ownMemory));
-    for (const name of own) {
-      if (ids.has(name.slice(this.ownMemory.length))) continue;
-      await rm(join(SHARED_MEMORY, name), { recursive: true, force: true });
-    }
   }
 
   async prepare(host: Host): Promise<void> {
@@ -106,19 +103,11 @@ export class Launcher {
   }
 
   private runtime(): Promise<object> {
-    return this.program.runtime(this.hostFacts().bySystemd, (trial) => this.trialOf(trial));
+    return this.program.runtime(this.hostFacts(), (trial) => this.trialOf(trial));
   }
 
   private get sandboxRoot(): string {
     return join(this.settings.directory, 'sandbox');
-  }
-
-  private sharedMemoryOf(sandboxId: string): string {
-    return join(SHARED_MEMORY, `${this.ownMemory}${sandboxId}`);
-  }
-
-  private get ownMemory(): string {
-    return `skein.${this.settings.scope}.`;
   }
 
   private get logWriter(): string {
@@ -133,9 +122,14 @@ export class Launcher {
     const facts: Facts = { kind: 'sandbox', pod: { namespace, name, uid }, attempt, annotations, sandbox };
     const spec = sandboxSpecification(id, config, this.sandboxRoot, this.hostFacts());
     await this.deps.containers.records.make(id);
-    await mkdir(this.sharedMemoryOf(id));
-    await chmod(this.sharedMemoryOf(id), 0o1777);
-    return this.create(id, facts, { ...spec, annotations: { [GROUP]: id } }, '');
+    try {
+      if (!hostIpc) await this.deps.sharedMemory.create(id);
+      return await this.create(id, facts, { ...spec, annotations: { [GROUP]: id } }, '');
+    } catch (error) {
+      // What stays because containerd is away is swept at the agent's next start.
+      await this.remove(id, '').catch(() => undefined);
+      throw error;
+    }
   }
 
   /** A container in namespaces of its own, or in those of others. */
@@ -144,6 +138,7 @@ export class Launcher {
     lone: LoneSandbox | undefined,
     joined: Joined | undefined,
     processesOf: number | undefined,
+    warn?: Warn,
   ): Promise<Known> {
     const { images, containers } = this.deps;
     const id = randomBytes(32).toString('hex');
@@ -166,11 +161,14 @@ export class Launcher {
         wanted.map(({ hostPath, containerPath, readOnly }) => devicesAt(hostPath, containerPath, readOnly)),
       );
       const devices = [...(config.privileged ? await devicesAt('/dev', '/dev') : []), ...found.flat()];
-      const spec = containerSpecification(id, config, image.config, place, { args, user, devices }, this.hostFacts());
+      const volumes = await createVolumes(folder, volumePaths(image.config, config.mounts));
+      const host = await this.hostFor(config);
+      if (config.resources.memoryLimitBytes > 0 && !host.memoryCgroup) warn?.(NO_MEMORY_CGROUP);
+      const spec = containerSpecification(id, config, image.config, place, { args, user, devices, volumes }, host);
       const { pod, attempt, annotations, sandboxId, name, stdin, stdinOnce, tty } = config;
       const stopSignal = image.config.config?.StopSignal ?? 'SIGTERM';
       const container = { sandboxId, name, image: config.image, imageId: image.id, stdin, stdinOnce, tty, stopSignal };
-      const facts: Facts = { kind: 'container', pod, attempt, annotations, container };
+      const facts: Facts = { kind: 'container', pod, attempt, annotations, container, hasVolumes: volumes.length > 0 };
       const group = joined?.facts.kind === 'sandbox' ? { [GROUP]: sandboxId } : {};
       const known = await this.create(id, facts, { ...spec, annotations: group }, image.name);
       known.rootfs = rootfs;
@@ -202,6 +200,7 @@ export class Launcher {
       return create();
     });
     known.rootfs = undefined;
+    if (facts.hasVolumes) await fillVolumes(this.deps.command, this.deps.containers.records.folderOf(id), id, pid);
     return pid;
   }
 
@@ -214,7 +213,7 @@ export class Launcher {
     if (snapshot !== '')
       await client.call(METHODS.removeSnapshot, { snapshotter: SNAPSHOTTER, key: snapshot }).catch(gone);
     await containers.records.remove(id);
-    await rm(this.sharedMemoryOf(id), { recursive: true, force: true });
+    await this.deps.sharedMemory.remove(id);
     containers.forget(id);
   }
 
@@ -224,6 +223,14 @@ export class Launcher {
     const shares = { hostNetwork: false, hostPid: false, hostIpc: false, shareProcessNamespace: false };
     const dns = { servers: [], searches: [], options: [] };
     return sandboxSpecification(id, { ...about, ...shares, dns }, this.sandboxRoot, this.hostFacts());
+  }
+
+  /** A container that asks for the default AppArmor profile gets one, or is not created. */
+  private async hostFor({ requiresAppArmor, privileged }: ContainerConfig): Promise<Host> {
+    const host = this.hostFacts();
+    if (!requiresAppArmor || privileged || host.appArmor !== undefined) return host;
+    this.ownAppArmor ??= await loadDefaultProfile(this.deps.command);
+    return { ...host, appArmor: this.ownAppArmor };
   }
 
   private hostFacts(): Host {
@@ -308,7 +315,7 @@ export class Launcher {
       sysctls: lone?.sysctls ?? {},
       joins: joined?.pid,
       joinsPid: processesOf ?? shares,
-      sharedMemory: joined?.facts.kind === 'sandbox' ? this.sharedMemoryOf(joined.id) : undefined,
+      sharedMemory: joined?.facts.kind === 'sandbox' ? this.deps.sharedMemory.pathOf(joined.id) : undefined,
       files: [
         ['/etc/hostname', hostnamePath],
         ...(resolvConfPath === undefined ? [] : [['/etc/resolv.conf', resolvConfPath] as const]),

@@ -41,6 +41,7 @@ export interface ImageConfig extends Platform {
     readonly Cmd?: readonly string[] | null;
     readonly WorkingDir?: string;
     readonly StopSignal?: string;
+    readonly Volumes?: Readonly<Record<string, unknown>> | null;
   } | null;
   readonly rootfs?: { readonly diff_ids?: readonly string[] };
 }

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { errorText, type Logger } from '../../../base/log.js';
 import { jsonAny, messages, METHODS, type Any } from './api.js';
 import { alreadyExists, isAway, type ContainerdClient } from './client.js';
+import type { Host } from './specification.js';
 import { discardTask } from './tasks.js';
 
 const RUNTIME = 'io.containerd.runc.v2';
@@ -26,8 +27,13 @@ export class OciProgram {
   }
 
   /** How containerd is told. `trial` describes a container that may be made to find out. */
-  async runtime(systemdCgroup: boolean, trial: (id: string) => object): Promise<object> {
-    this.found ??= this.wanted === 'auto' ? this.choose(systemdCgroup, trial) : Promise.resolve(this.wanted);
+  async runtime(
+    { bySystemd: systemdCgroup, crunIsConfined }: Pick<Host, 'bySystemd' | 'crunIsConfined'>,
+    trial: (id: string) => object,
+  ): Promise<object> {
+    // Under no_new_privs, crun's own AppArmor profile is stacked on the container's, whose processes then cannot signal each other.
+    const automatic = () => (crunIsConfined ? Promise.resolve(undefined) : this.choose(systemdCgroup, trial));
+    this.found ??= this.wanted === 'auto' ? automatic() : Promise.resolve(this.wanted);
     return runtimeOf(await this.found, systemdCgroup);
   }
 
@@ -57,7 +63,7 @@ export class OciProgram {
       return FAST;
     } catch (error) {
       isAnswer = !isAway(error);
-      log.debug('containers are made by runc', { crun: errorText(error) });
+      log.debug('crun is not usable, using runc', { crun: errorText(error) });
       return undefined;
     } finally {
       await this.removeTrial();

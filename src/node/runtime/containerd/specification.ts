@@ -10,8 +10,15 @@ export interface Host {
   readonly lowestOomScore: number;
   /** systemd keeps the control groups. */
   readonly bySystemd: boolean;
-  /** Control groups are of version 2 alone: a container sees its own. */
-  readonly hidesGroups?: boolean;
+  /** Only cgroup v2 is mounted. */
+  readonly cgroupV2: boolean;
+  /** The memory controller is enabled; Raspberry Pi OS boots without it. */
+  readonly memoryCgroup: boolean;
+  readonly swapLimit: boolean;
+  /** RLIMIT_NOFILE; absent: containerd's own. */
+  readonly openFiles?: number | undefined;
+  /** AppArmor has a profile for crun itself. */
+  readonly crunIsConfined?: boolean;
   /** The kernel's profile for containers without one of their own; absent where it has none. */
   readonly appArmor?: string | undefined;
   /** A bit for each that the machine has to give: root of a virtual machine or a container may lack some, and nothing starts that asks for those. */
@@ -55,6 +62,8 @@ export interface Program {
   readonly args: readonly string[];
   readonly user: ContainerUser;
   readonly devices: readonly Device[];
+  /** Directories for the image's `VOLUME`s. */
+  readonly volumes?: readonly Mount[];
 }
 
 const DEFAULT_PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -106,7 +115,7 @@ export function capabilitiesOf(
 
 function securityOf(config: ContainerConfig, capabilities: readonly string[]): SeccompProfile | undefined {
   if (config.privileged || config.seccomp === 'unconfined') return undefined;
-  return config.seccomp === undefined ? defaultProfile(capabilities) : readProfile(config.seccomp);
+  return config.seccomp === undefined ? defaultProfile(capabilities) : readProfile(config.seccomp, capabilities);
 }
 
 /** Kubernetes' words: a command leaves the image's arguments out. */
@@ -128,7 +137,7 @@ function environment(config: ContainerConfig, image: ImageConfig, hostname: stri
   return Array.from(values, ([name, value]) => `${name}=${value}`);
 }
 
-function namespaces(place: Place, hidesGroups: boolean): Namespace[] {
+function namespaces(place: Place, cgroupV2: boolean): Namespace[] {
   const { joins, joinsPid, hostNetwork, hostPid, hostIpc } = place;
   const of = (pid: number, type: string) => `/proc/${pid}/ns/${type}`;
   const own = (type: 'network' | 'ipc' | 'uts', file: string): Namespace[] => [
@@ -136,7 +145,7 @@ function namespaces(place: Place, hidesGroups: boolean): Namespace[] {
   ];
   return [
     { type: 'mount' },
-    ...(hidesGroups ? [{ type: 'cgroup' } as const] : []),
+    ...(cgroupV2 ? [{ type: 'cgroup' } as const] : []),
     ...own('uts', 'uts'),
     ...(hostNetwork ? [] : own('network', 'net')),
     ...(hostIpc ? [] : own('ipc', 'ipc')),
@@ -202,8 +211,9 @@ const rootPropagation = (mounts: readonly Mount[]): object => {
 const groupOf = ({ bySystemd }: Host, id: string): string =>
   bySystemd ? `kubepods.slice:skein:${id}` : `kubepods/${id}`;
 
-function resourcesOf({ resources, privileged }: ContainerConfig, devices: readonly Device[]): object {
-  const memory = resources.memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY, resources.memoryLimitBytes);
+function resourcesOf({ resources, privileged }: ContainerConfig, devices: readonly Device[], host: Host): object {
+  const memory =
+    resources.memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY, resources.memoryLimitBytes);
   return {
     devices: [
       { allow: privileged, access: 'rwm' },
@@ -220,7 +230,9 @@ function resourcesOf({ resources, privileged }: ContainerConfig, devices: readon
       ...(resources.cpuQuotaUs > 0 ? { quota: resources.cpuQuotaUs, period: resources.cpuPeriodUs } : {}),
     },
     // No swap beyond the limit.
-    ...(memory > 0 ? { memory: { limit: memory, swap: memory } } : {}),
+    ...(memory > 0 ? { memory: { limit: memory, ...(host.swapLimit ? { swap: memory } : {}) } } : {}),
+    // When one process is killed for lack of memory, the whole container is.
+    ...(host.cgroupV2 && host.memoryCgroup ? { unified: { 'memory.oom.group': '1' } } : {}),
   };
 }
 
@@ -229,10 +241,11 @@ export function containerSpecification(
   config: ContainerConfig,
   image: ImageConfig,
   place: Place,
-  { args, user, devices }: Program,
+  { args, user, devices, volumes = [] }: Program,
   host: Host,
 ): object {
   const { privileged } = config;
+  const { openFiles } = host;
   const capabilities = capabilitiesOf(config, host.capabilities);
   const seccomp = securityOf(config, capabilities);
   const appArmor = privileged ? 'unconfined' : (config.appArmor ?? host.appArmor);
@@ -247,20 +260,19 @@ export function containerSpecification(
       args,
       env: environment(config, image, place.hostname),
       cwd: config.workingDir ?? (image.config?.WorkingDir || '/'),
-      // Without root's rights a program has none of them, as after any other start of one.
-      capabilities: {
-        bounding: capabilities,
-        ...(user.uid === 0 ? { effective: capabilities, permitted: capabilities } : {}),
-      },
+      // For every user: the kernel clears them at exec for all but root, but under no_new_privs a file's capabilities need them.
+      capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
+      ...(openFiles === undefined ? {} : { rlimits: [{ type: 'RLIMIT_NOFILE', soft: openFiles, hard: openFiles }] }),
       noNewPrivileges: config.noNewPrivileges,
       oomScoreAdj: Math.max(config.resources.oomScoreAdj, host.lowestOomScore),
       ...(appArmor === undefined || appArmor === 'unconfined' ? {} : { apparmorProfile: appArmor }),
     },
-    mounts: [...baseMounts(place, privileged), ...mountsOf(config, place)],
+    // The image's volumes come first, so that none hides a volume of the pod, even through a symbolic link.
+    mounts: [...baseMounts(place, privileged), ...volumes.map(bindMount), ...mountsOf(config, place)],
     linux: {
       cgroupsPath: groupOf(host, id),
-      namespaces: namespaces(place, host.hidesGroups === true && !privileged),
-      resources: resourcesOf(config, devices),
+      namespaces: namespaces(place, host.cgroupV2 && !privileged),
+      resources: resourcesOf(config, devices, host),
       devices: devices.map(({ path, type, major, minor, fileMode, uid, gid }) => ({
         path,
         type,
@@ -297,7 +309,7 @@ export function sandboxSpecification(id: string, config: SandboxConfig, root: st
     mounts: baseMounts(place, false),
     linux: {
       cgroupsPath: groupOf(host, id),
-      namespaces: namespaces(place, host.hidesGroups === true),
+      namespaces: namespaces(place, host.cgroupV2),
       resources: { devices: [{ allow: false, access: 'rwm' }], cpu: { shares: 2 } },
       sysctl: { ...(config.hostNetwork ? {} : NETWORK_SYSCTLS), ...config.sysctls },
       maskedPaths: MASKED,

@@ -1,5 +1,5 @@
 /** The life of one engine container, idempotent where the engine is not. */
-import { RuntimeError, type RuntimeErrorCode } from '../runtime.js';
+import { RuntimeError, type RuntimeErrorCode, type Warn } from '../runtime.js';
 import { statusOf, type DockerEngine } from './engine.js';
 import type { InspectionCache } from './inspection-cache.js';
 import type { Inventory } from './inventory.js';
@@ -20,10 +20,15 @@ export class EngineContainers {
   ) {}
 
   /** Creates; a leftover of the same pod and attempt that holds the name and does not run is replaced. */
-  async create(name: string, body: object, podUid: string, code: RuntimeErrorCode): Promise<string> {
+  async create(name: string, body: object, podUid: string, code: RuntimeErrorCode, warn?: Warn): Promise<string> {
     const call = { query: { name }, body, code };
     const attempt = async () => {
-      const { Id } = await this.engine.json<{ Id: string }>('POST', '/containers/create', call);
+      const { Id, Warnings } = await this.engine.json<{ Id: string; Warnings?: readonly string[] | null }>(
+        'POST',
+        '/containers/create',
+        call,
+      );
+      for (const warning of Warnings ?? []) warn?.(warning);
       this.inventory.made(Id, podUid);
       return Id;
     };

@@ -25,6 +25,7 @@ import type {
   RuntimeEvent,
   Sandbox,
   SandboxConfig,
+  Warn,
 } from '../runtime.js';
 import { EngineContainers } from './containers.js';
 import { DockerEngine } from './engine.js';
@@ -43,7 +44,9 @@ import {
   type ListedContainer,
 } from './observation.js';
 import { LonePods } from './lone/lone-pods.js';
-import { lowestOomScore } from '../oom-score.js';
+import { enableGroupKill } from '../oom.js';
+import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
+import { openFilesLimit } from '../open-files.js';
 import { PAUSE_IMAGE } from './pause-image.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
@@ -96,6 +99,7 @@ export class DockerRuntime implements Runtime {
   private readonly lone: LonePods;
   private architecture = '';
   private lowestOomScore = -1000;
+  private openFiles: number | undefined;
   private features = PLAIN_ENGINE;
 
   constructor(
@@ -113,7 +117,8 @@ export class DockerRuntime implements Runtime {
     this.containers = new EngineContainers(this.engine, this.inspections, this.inventory, this.scope);
     this.resolvConfs = new ResolvConfFiles(options.stateDirectory);
     const { containers, inspections, images, network } = this;
-    this.lone = new LonePods({ ...deps, containers, inspections, images, network }, options.stateDirectory);
+    const started = (id: string) => this.killAsGroup(id);
+    this.lone = new LonePods({ ...deps, containers, inspections, images, network, started }, options.stateDirectory);
   }
 
   async version(): Promise<string> {
@@ -123,6 +128,7 @@ export class DockerRuntime implements Runtime {
   async start(): Promise<void> {
     this.architecture = (await this.engine.json<{ Arch: string }>('GET', '/version')).Arch;
     this.lowestOomScore = await lowestOomScore();
+    if (this.isHere) this.openFiles = await openFilesLimit(mayRaiseLimits(this.lowestOomScore));
     this.features = await readFeatures(this.engine);
     await this.resolvConfs.prepare();
     await this.images.ensurePause(this.architecture);
@@ -197,12 +203,12 @@ export class DockerRuntime implements Runtime {
     await this.resolvConfs.remove(labels[LABEL.resolvConf]);
   }
 
-  async createContainer(config: ContainerConfig): Promise<string> {
-    if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting());
+  async createContainer(config: ContainerConfig, warn?: Warn): Promise<string> {
+    if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting(), warn);
     const join = joinOf(await this.inspections.known(config.sandboxId));
     const body = containerSpecification(config, join, this.setting());
     const name = containerName(this.scope, config.name, config.pod, config.attempt);
-    return this.containers.create(name, body, config.pod.uid, 'ERR_CREATE_CONTAINER');
+    return this.containers.create(name, body, config.pod.uid, 'ERR_CREATE_CONTAINER', warn);
   }
 
   startContainer(id: string): Promise<void> {
@@ -353,7 +359,18 @@ export class DockerRuntime implements Runtime {
 
   private setting(): ContainerSetting {
     const log = this.options.log ?? { maxSize: '10m', maxFiles: 5 };
-    return { log, scope: this.scope, lowestOomScore: this.lowestOomScore, features: this.features };
+    const { scope, openFiles, features } = this;
+    return { log, scope, lowestOomScore: this.lowestOomScore, openFiles, features };
+  }
+
+  /** Docker's API has no field for `memory.oom.group`, so it is written to the container's cgroup. */
+  private async killAsGroup(id: string): Promise<void> {
+    if (!this.isHere || !this.features.cgroupV2) return;
+    try {
+      await enableGroupKill(id, (await this.inspections.present(id)).State.Pid);
+    } catch (error) {
+      this.deps.log.warn('failed to set memory.oom.group', { container: id, error: errorText(error) });
+    }
   }
 
   /** The engine runs on this machine. */

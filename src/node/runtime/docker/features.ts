@@ -9,6 +9,7 @@ export interface EngineFeatures {
   readonly recursiveReadOnly: boolean;
   /** systemd keeps the control groups. */
   readonly bySystemd: boolean;
+  readonly cgroupV2?: boolean;
   /** Where it keeps images and containers. */
   readonly directory?: string | undefined;
 }
@@ -23,17 +24,19 @@ export const PLAIN_ENGINE: EngineFeatures = {
 interface Info {
   readonly SecurityOptions?: readonly string[] | null;
   readonly CgroupDriver?: string;
+  readonly CgroupVersion?: string;
   readonly DockerRootDir?: string;
 }
 
 export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures> {
-  const { SecurityOptions, CgroupDriver, DockerRootDir } = await engine.json<Info>('GET', '/info');
+  const { SecurityOptions, CgroupDriver, CgroupVersion, DockerRootDir } = await engine.json<Info>('GET', '/info');
   const has = (name: string) => SecurityOptions?.some((option) => option.split(',').includes(`name=${name}`)) ?? false;
   return {
     remapsUsers: has('userns'),
     seLinux: has('selinux'),
     recursiveReadOnly: (await engine.apiMinor()) >= 44,
     bySystemd: CgroupDriver === 'systemd',
+    cgroupV2: CgroupVersion === '2',
     directory: DockerRootDir,
   };
 }

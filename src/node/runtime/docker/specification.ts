@@ -1,5 +1,5 @@
 /** Pure: what a sandbox or a container of ours is in the words of `POST /containers/create` (API 1.41 and later). */
-import type { ContainerConfig, Mount, SandboxConfig, SeLinuxLabel } from '../runtime.js';
+import { RuntimeError, type ContainerConfig, type Mount, type SandboxConfig, type SeLinuxLabel } from '../runtime.js';
 import type { EngineFeatures } from './features.js';
 import { containerLabels, LABEL, sandboxLabels } from './labels.js';
 import { START_TARGET } from './lone/starts.js';
@@ -67,6 +67,8 @@ export interface SandboxSetting extends Setting {
 
 export interface ContainerSetting extends Setting {
   readonly log: LogLimits;
+  /** RLIMIT_NOFILE; absent: the engine's default. */
+  readonly openFiles?: number | undefined;
 }
 
 /** The engine refuses these to containers in a user namespace of their own. */
@@ -125,6 +127,7 @@ export function containerSpecification(
   setting: ContainerSetting,
 ): object {
   const { resources } = config;
+  const { openFiles } = setting;
   const start = 'start' in place ? place.start : undefined;
   const memory = resources.memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY, resources.memoryLimitBytes);
   return {
@@ -158,6 +161,7 @@ export function containerSpecification(
       // No swap beyond the limit.
       MemorySwap: memory,
       OomScoreAdj: Math.max(resources.oomScoreAdj, setting.lowestOomScore),
+      ...(openFiles === undefined ? {} : { Ulimits: [{ Name: 'nofile', Soft: openFiles, Hard: openFiles }] }),
       Privileged: config.privileged,
       ReadonlyRootfs: config.readOnlyRootfs,
       CapAdd: config.addCapabilities.map(capability),
@@ -249,7 +253,15 @@ function mountOf(
   };
 }
 
-const bindOf = ({ hostPath, containerPath, readOnly, propagation }: Mount) =>
-  [hostPath, containerPath, [readOnly ? 'ro' : 'rw', 'Z', ...(propagation === 'private' ? [] : [propagation])]].join(
-    ':',
-  );
+/** Colons separate the fields of this form, and there is no way to escape one. */
+function bindOf({ hostPath, containerPath, readOnly, propagation }: Mount): string {
+  const odd = [hostPath, containerPath].find((path) => path.includes(':'));
+  if (odd !== undefined) {
+    throw new RuntimeError(
+      'ERR_CREATE_CONTAINER',
+      `cannot mount ${JSON.stringify(odd)} with an SELinux label: it contains ":"`,
+    );
+  }
+  const options = [readOnly ? 'ro' : 'rw', 'Z', ...(propagation === 'private' ? [] : [propagation])];
+  return `${hostPath}:${containerPath}:${options.join(',')}`;
+}

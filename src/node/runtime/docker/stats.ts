@@ -22,12 +22,13 @@ export async function readStats(engine: DockerEngine, id: string): Promise<Conta
   const query = { stream: false, 'one-shot': true };
   try {
     const stats = await engine.json<EngineStats>('GET', `/containers/${id}/stats`, { query });
-    const memory = stats.memory_stats;
-    if (memory?.usage === undefined) return undefined;
+    const memory = stats.memory_stats ?? {};
+    const cpuNanoseconds = stats.cpu_stats?.cpu_usage?.total_usage ?? 0;
+    // Without the memory cgroup a running container has only CPU figures.
+    if (memory.usage === undefined && cpuNanoseconds === 0) return undefined;
     // The working set as the kubelet counts it: without what the kernel can drop from the page cache at once.
     const inactive = memory.stats?.total_inactive_file ?? memory.stats?.inactive_file ?? 0;
-    const cpuNanoseconds = stats.cpu_stats?.cpu_usage?.total_usage ?? 0;
-    return { cpuNanoseconds, memoryBytes: Math.max(0, memory.usage - inactive) };
+    return { cpuNanoseconds, memoryBytes: Math.max(0, (memory.usage ?? 0) - inactive) };
   } catch (error) {
     if (error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND') return undefined;
     throw error;

@@ -9,7 +9,7 @@
 import { join } from 'node:path';
 import type { Clock } from '../../../../base/clock.js';
 import { errorText, type Logger } from '../../../../base/log.js';
-import { RuntimeError, type ContainerConfig, type Sandbox, type SandboxConfig } from '../../runtime.js';
+import { RuntimeError, type ContainerConfig, type Sandbox, type SandboxConfig, type Warn } from '../../runtime.js';
 import type { EngineContainers } from '../containers.js';
 import type { DockerImages } from '../images.js';
 import type { InspectionCache } from '../inspection-cache.js';
@@ -25,6 +25,8 @@ export interface LonePodsDeps {
   readonly inspections: InspectionCache;
   readonly images: DockerImages;
   readonly network: SandboxNetwork;
+  /** Called when a container has its first process; for a container that waits, before its program runs. */
+  readonly started: (id: string) => Promise<void>;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -130,13 +132,13 @@ export class LonePods {
     return this.starts.failureOf(Config.Labels[LABEL.start]);
   }
 
-  async create(config: ContainerConfig, setting: ContainerSetting): Promise<string> {
+  async create(config: ContainerConfig, setting: ContainerSetting, warn?: Warn): Promise<string> {
     const sandbox = this.sandboxes.get(config.sandboxId);
     if (!sandbox) throw new RuntimeError('ERR_NOT_FOUND', `no such sandbox: ${config.sandboxId}`);
     const name = containerName(setting.scope, config.name, config.pod, config.attempt);
     const place = await this.placeOf(sandbox, config, name);
     const body = containerSpecification(config, place, setting);
-    const id = await this.deps.containers.create(name, body, config.pod.uid, 'ERR_CREATE_CONTAINER');
+    const id = await this.deps.containers.create(name, body, config.pod.uid, 'ERR_CREATE_CONTAINER', warn);
     this.made.set(id, 'start' in place ? place.start?.directory : undefined);
     return id;
   }
@@ -146,7 +148,10 @@ export class LonePods {
     const { containers, inspections } = this.deps;
     const directory = this.made.has(id) ? this.made.get(id) : (await inspections.known(id)).Config.Labels[LABEL.start];
     this.made.delete(id);
-    if (directory === undefined) return containers.start(id, 'ERR_RUN_CONTAINER');
+    if (directory === undefined) {
+      await containers.start(id, 'ERR_RUN_CONTAINER');
+      return this.deps.started(id);
+    }
     this.starting.add(id);
     const start = await this.starts.open(directory);
     try {
@@ -251,6 +256,7 @@ export class LonePods {
 
   /** Lets the program begin. */
   private async release({ Id, State, Config }: InspectedContainer, start: Start): Promise<void> {
+    await this.deps.started(Id);
     const problem = await start.go(State.Pid);
     if (problem === undefined) {
       this.settled.set(Id, State.Pid);

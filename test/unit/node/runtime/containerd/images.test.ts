@@ -70,14 +70,37 @@ describe('users of an image', () => {
   };
 
   it('are looked up in the topmost layer that has them', async () => {
-    assert.deepEqual(await find('web'), { uid: 33, gid: 34, additionalGids: [40] });
+    assert.deepEqual(await find('web'), { uid: 33, gid: 34, additionalGids: [34, 40] });
     await assert.rejects(find('old'), /unable to find user old: no matching entries in passwd file/);
   });
 
   it('may be numbers that nobody knows', async () => {
-    assert.deepEqual(await find('1000', [7]), { uid: 1000, gid: 0, additionalGids: [7] });
-    assert.deepEqual(await find('1000:logs'), { uid: 1000, gid: 40, additionalGids: [] });
-    assert.deepEqual(await find(''), { uid: 0, gid: 0, additionalGids: [] });
+    assert.deepEqual(await find('1000', [7]), { uid: 1000, gid: 0, additionalGids: [0, 7] });
+    assert.deepEqual(await find('1000:logs'), { uid: 1000, gid: 40, additionalGids: [40] });
+    assert.deepEqual(await find(''), { uid: 0, gid: 0, additionalGids: [0] });
+  });
+
+  it('are found through symbolic links, which are resolved inside the image', async () => {
+    const layer = join(folder, 'nix');
+    await mkdir(join(layer, 'etc'), { recursive: true });
+    await mkdir(join(layer, 'store'));
+    await writeFile(join(layer, 'store/passwd'), 'nix:x:7:8::/:\nodd:x:9:none::/:\n');
+    const mounts = [{ type: 'bind', source: layer, options: [] }];
+    const linked = async (target: string, user = 'nix') => {
+      await rm(join(layer, 'etc/passwd'), { force: true });
+      await symlink(target, join(layer, 'etc/passwd'));
+      return findUser(mounts, user, []);
+    };
+    for (const target of ['/store/passwd', '../store/passwd', '../../../../store/passwd']) {
+      assert.equal((await linked(target)).uid, 7, target);
+    }
+    for (const target of ['passwd', '../../above/etc/passwd', join(folder, 'above/etc/passwd')]) {
+      await assert.rejects(linked(target, 'web'), /unable to find user web/, target);
+    }
+    await assert.rejects(linked('/store/passwd', 'odd'), /ids must be in the range/);
+    await assert.rejects(linked('/store/passwd', '4294967296'), /ids must be in the range/);
+    await writeFile(join(layer, 'store/passwd'), Buffer.alloc(5 << 20));
+    await assert.rejects(linked('/store/passwd'), /larger than 4 MiB/);
   });
 
   it('are not looked up outside of the image', async () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import {
   capabilitiesOf,
   containerSpecification,
+  type Host,
   type Place,
 } from '../../../../../src/node/runtime/containerd/specification.js';
 import { defaultProfile, readProfile } from '../../../../../src/node/runtime/containerd/seccomp.js';
@@ -37,7 +38,14 @@ const config: ContainerConfig = {
 const place: Place = { hostname: 'p', hostNetwork: false, hostPid: false, hostIpc: false, sysctls: {}, files: [] };
 const image = { os: 'linux', architecture: 'amd64', config: { Env: ['PATH=/image', 'LANG=C'], WorkingDir: '/srv' } };
 const root = { uid: 0, gid: 0, additionalGids: [] };
-const host = { lowestOomScore: -500, bySystemd: false, capabilities: 2n ** 41n - 1n };
+const host: Host = {
+  lowestOomScore: -500,
+  bySystemd: false,
+  cgroupV2: false,
+  memoryCgroup: true,
+  swapLimit: true,
+  capabilities: 2n ** 41n - 1n,
+};
 
 interface Spec {
   readonly process: {
@@ -54,20 +62,26 @@ interface Spec {
   readonly linux: {
     readonly namespaces: readonly { readonly type: string; readonly path?: string }[];
     readonly sysctl: Readonly<Record<string, string>>;
+    readonly resources: { readonly memory?: object; readonly unified?: object };
     readonly seccomp?: unknown;
     readonly maskedPaths?: readonly string[];
     readonly rootfsPropagation?: string;
   };
 }
 
-const specify = (change: Partial<ContainerConfig> = {}, where: Partial<Place> = {}, user = root): Spec =>
+const specify = (
+  change: Partial<ContainerConfig> = {},
+  where: Partial<Place> = {},
+  user = root,
+  machine: Partial<Host> = {},
+): Spec =>
   containerSpecification(
     'c1',
     { ...config, ...change },
     image,
     { ...place, ...where },
     { args: ['x'], user, devices: [] },
-    host,
+    { ...host, ...machine },
   ) as Spec;
 
 describe('what containerd is told of a container', () => {
@@ -99,9 +113,22 @@ describe('what containerd is told of a container', () => {
     }
   });
 
-  it('gives none of them to whoever is not root', () => {
-    const { effective } = specify({}, {}, { uid: 1000, gid: 0, additionalGids: [] }).process.capabilities;
-    assert.equal(effective, undefined);
+  it('gives other users than root the same sets, so that file capabilities work under no_new_privs', () => {
+    const { effective, bounding } = specify({}, {}, { uid: 1000, gid: 0, additionalGids: [] }).process.capabilities;
+    assert.deepEqual(effective, bounding);
+  });
+
+  it('asks only for the memory settings that the cgroups have', () => {
+    const limit = 1 << 30;
+    const on = (machine: Partial<Host>) => {
+      const limited = { resources: { ...config.resources, memoryLimitBytes: limit } };
+      const { memory, unified } = specify(limited, {}, root, machine).linux.resources;
+      return [memory, unified];
+    };
+    assert.deepEqual(on({ cgroupV2: true }), [{ limit, swap: limit }, { 'memory.oom.group': '1' }]);
+    assert.deepEqual(on({}), [{ limit, swap: limit }, undefined]);
+    assert.deepEqual(on({ swapLimit: false }), [{ limit }, undefined]);
+    assert.deepEqual(on({ cgroupV2: true, memoryCgroup: false }), [undefined, undefined]);
   });
 
   it('raises scores that this machine does not allow', () => {
@@ -182,13 +209,54 @@ describe('system calls of containers', () => {
     );
   });
 
+  it('fail with ENOSYS when they are newer than the list, and with EPERM when they are denied', () => {
+    const profile = defaultProfile([], 'x64');
+    assert.equal(profile.defaultErrnoRet, 38);
+    for (const name of ['fchmodat2', 'cachestat', 'mseal', 'statmount', 'futex_wait'])
+      assert.ok(allowed(profile, name), name);
+    const denied = profile.syscalls
+      .filter(({ errnoRet, args }) => errnoRet === 1 && !args)
+      .flatMap(({ names }) => names);
+    for (const name of ['io_uring_setup', 'mount', 'keyctl']) assert.ok(denied.includes(name), name);
+    assert.deepEqual(
+      denied.filter((name) => allowed(profile, name)),
+      [],
+    );
+    assert.ok(!allowed(profile, 'socket'));
+  });
+
+  it("follow the conditions of a profile in Docker's form", () => {
+    const rule = (name: string, condition: object) => ({ names: [name], action: 'SCMP_ACT_ALLOW', ...condition });
+    const text = JSON.stringify({
+      defaultAction: 'SCMP_ACT_ERRNO',
+      defaultErrnoRet: 38,
+      syscalls: [
+        rule('mount', { includes: { caps: ['CAP_SYS_ADMIN'] } }),
+        rule('clone', { excludes: { caps: ['CAP_SYS_ADMIN'] } }),
+        rule('set_tls', { includes: { arches: ['arm64'] } }),
+        rule('ptrace', { includes: { minKernel: '4.8' } }),
+        rule('mseal', { includes: { minKernel: '6.10' } }),
+      ],
+    });
+    const read = (...capabilities: string[]) => readProfile(text, capabilities, { arch: 'x64', kernel: '6.9.0-1' });
+    assert.deepEqual(
+      read().syscalls.flatMap(({ names }) => names),
+      ['clone', 'ptrace'],
+    );
+    assert.deepEqual(
+      read('CAP_SYS_ADMIN').syscalls.flatMap(({ names }) => names),
+      ['mount', 'ptrace'],
+    );
+    assert.equal(read().defaultErrnoRet, 38);
+  });
+
   it('are read from profiles as Docker and Kubernetes keep them', () => {
     const text = JSON.stringify({
       defaultAction: 'SCMP_ACT_ERRNO',
       archMap: [{ architecture: 'SCMP_ARCH_X86_64', subArchitectures: ['SCMP_ARCH_X86'] }],
       syscalls: [{ name: 'read', action: 'SCMP_ACT_ALLOW', args: null, includes: {} }],
     });
-    assert.deepEqual(readProfile(text), {
+    assert.deepEqual(readProfile(text, []), {
       defaultAction: 'SCMP_ACT_ERRNO',
       architectures: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86'],
       syscalls: [{ names: ['read'], action: 'SCMP_ACT_ALLOW' }],

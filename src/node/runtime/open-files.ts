@@ -1,0 +1,21 @@
+/**
+ * The limit of open files (RLIMIT_NOFILE) of containers. A pod cannot ask for one, and the runtimes' own defaults range from 1,024
+ * (Docker 29, containerd 2) to a billion, so every container gets the same.
+ */
+import { readFile } from 'node:fs/promises';
+
+const WANTED = 1_048_576;
+/** The hard limit that systemd gives a service that sets none, such as containerd 2. */
+const SERVICE_DEFAULT = 524_288;
+
+/**
+ * A container that asks for more than the runtime may give does not start. `mayRaiseLimits` is false where root lacks
+ * CAP_SYS_RESOURCE, as inside a container; the runtime is then assumed to have this process' hard limit.
+ */
+export async function openFilesLimit(mayRaiseLimits: boolean, proc = '/proc'): Promise<number | undefined> {
+  const read = (path: string) => readFile(`${proc}/${path}`, 'utf8').catch(() => '');
+  const ceiling = mayRaiseLimits
+    ? Number(await read('sys/fs/nr_open'))
+    : Number(/^Max open files +\S+ +(\d+)/m.exec(await read('self/limits'))?.[1]);
+  return ceiling > 0 ? Math.min(ceiling, mayRaiseLimits ? WANTED : SERVICE_DEFAULT) : undefined;
+}
