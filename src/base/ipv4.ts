@@ -6,14 +6,14 @@ export interface Cidr {
   readonly prefix: number;
 }
 
-/** Undefined unless `text` is a dotted IPv4 address. */
+/** Undefined unless `text` is a dotted IPv4 address without leading zeros, which other programs read as octal. */
 export function parseIp(text: string): number | undefined {
   const match = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/.exec(text);
   if (!match) return undefined;
   let value = 0;
   for (const part of match.slice(1)) {
     const byte = Number(part);
-    if (byte > 255) return undefined;
+    if (byte > 255 || (part.length > 1 && part.startsWith('0'))) return undefined;
     value = value * 256 + byte;
   }
   return value;
@@ -28,9 +28,9 @@ export const sizeOf = ({ prefix }: Cidr): number => 2 ** (32 - prefix);
 
 /** Undefined unless `text` is an IPv4 network such as `10.244.0.0/16`; host bits are cleared. */
 export function parseCidr(text: string): Cidr | undefined {
-  const [address = '', length = ''] = text.split('/');
+  const [address = '', length = '', more] = text.split('/', 3);
   const ip = parseIp(address);
-  const prefix = /^\d{1,2}$/.test(length) ? Number(length) : 33;
+  const prefix = more === undefined && /^(0|[1-9]\d?)$/.test(length) ? Number(length) : 33;
   if (ip === undefined || prefix > 32) return undefined;
   const size = 2 ** (32 - prefix);
   return { base: Math.floor(ip / size) * size, prefix };

@@ -1,4 +1,5 @@
 /** IPv6 addresses and networks as numbers. Pure. */
+import { isIPv6 } from 'node:net';
 import ipaddr from 'ipaddr.js';
 
 export interface Cidr6 {
@@ -7,9 +8,11 @@ export interface Cidr6 {
   readonly prefix: number;
 }
 
+const MAX_LENGTH = 45;
+
 /** Undefined unless `text` is an IPv6 address without a zone. */
 export function parseIp6(text: string): bigint | undefined {
-  if (!text.includes(':') || text.includes('%') || !ipaddr.IPv6.isValid(text)) return undefined;
+  if (text.length > MAX_LENGTH || text.includes('%') || !isIPv6(text) || !ipaddr.IPv6.isValid(text)) return undefined;
   return ipaddr.IPv6.parse(text)
     .toByteArray()
     .reduce((value, byte) => value * 256n + BigInt(byte), 0n);
@@ -23,9 +26,9 @@ export function formatIp6(value: bigint): string {
 
 /** Undefined unless `text` is an IPv6 network such as `fd00::/48`; host bits are cleared. */
 export function parseCidr6(text: string): Cidr6 | undefined {
-  const [address = '', length = ''] = text.split('/');
+  const [address = '', length = '', more] = text.split('/', 3);
   const ip = parseIp6(address);
-  const prefix = /^\d{1,3}$/.test(length) ? Number(length) : 129;
+  const prefix = more === undefined && /^(0|[1-9]\d{0,2})$/.test(length) ? Number(length) : 129;
   if (ip === undefined || prefix > 128) return undefined;
   const rest = BigInt(128 - prefix);
   return { base: (ip >> rest) << rest, prefix };

@@ -1,10 +1,10 @@
 /** Rules of ConfigMaps, Secrets, Namespaces, Nodes and Leases. */
-import ipaddr from 'ipaddr.js';
 import { configMapKey, labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import { semanticEqual } from '../strategy/equality.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { ConfigMap, Namespace, Node, Secret } from '../types/core-v1.js';
+import { validateCidr, validateIp } from './addresses.js';
 import type { FieldErrors } from './field-errors.js';
 
 /** Upstream's limit of the data of a ConfigMap or Secret. */
@@ -129,16 +129,12 @@ export function validateNode(errors: FieldErrors, node: DeepReadonly<Node>): voi
     const id = `${type}/${address}`;
     if (addresses.has(id)) errors.duplicate(`status.addresses[${index}]`, { type, address });
     addresses.add(id);
+    if (type === 'InternalIP' || type === 'ExternalIP')
+      validateIp(errors, `status.addresses[${index}].address`, address);
   });
-  (node.spec?.podCIDRs ?? []).forEach((cidr, index) => {
-    if (!ipaddr.isValidCIDR(cidr)) {
-      errors.invalid(
-        `spec.podCIDRs[${index}]`,
-        cidr,
-        'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)',
-      );
-    }
-  });
+  const { podCIDR, podCIDRs = [] } = node.spec ?? {};
+  podCIDRs.forEach((cidr, index) => validateCidr(errors, `spec.podCIDRs[${index}]`, cidr));
+  if (podCIDR && podCIDR !== podCIDRs[0]) validateCidr(errors, 'spec.podCIDR', podCIDR);
 }
 
 export function validateNodeUpdate(errors: FieldErrors, node: DeepReadonly<Node>, old: DeepReadonly<Node>): void {

@@ -1,11 +1,11 @@
 /** Rules of containers (core/v1 `validateContainers`): names, ports, env, mounts, probes, hooks. */
-import ipaddr from 'ipaddr.js';
 import { configMapKey, dns1123Label, envVarName, httpHeaderName, portName, portNumber } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import type { Container, EnvVar, HTTPGetAction, LifecycleHandler, Probe } from '../types/core-v1.js';
+import { validateIp } from './addresses.js';
 import type { FieldErrors } from './field-errors.js';
 import { ENV_FIELDS, validateFieldRef, validateResourceFieldRef } from './field-references.js';
-import { BAD_IP, validateResources } from './selectors.js';
+import { validateResources } from './selectors.js';
 import { validateSecurityContext } from './security-context.js';
 import { validateLocalPath, type VolumeNames } from './volumes.js';
 
@@ -26,7 +26,7 @@ function validatePorts(errors: FieldErrors, field: string, ports: ReadContainer[
     if (!port.containerPort) errors.required(`${at}.containerPort`);
     else checkNumber(errors, `${at}.containerPort`, port.containerPort);
     if (port.hostPort) checkNumber(errors, `${at}.hostPort`, port.hostPort);
-    if (port.hostIP && !ipaddr.isValid(port.hostIP)) errors.invalid(`${at}.hostIP`, port.hostIP, BAD_IP);
+    if (port.hostIP) validateIp(errors, `${at}.hostIP`, port.hostIP);
     if (!port.protocol) errors.required(`${at}.protocol`);
     else errors.oneOf(`${at}.protocol`, port.protocol, PROTOCOLS);
   });

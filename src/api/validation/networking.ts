@@ -1,6 +1,8 @@
 /** Rules of `networking.k8s.io`. */
 import ipaddr from 'ipaddr.js';
+import { isSubnet } from '../../base/ip-address.js';
 import { dns1035Label, dns1123Subdomain, portName, portNumber, wildcardSubdomain } from '../names.js';
+import { excessOf } from '../network-policy-limits.js';
 import type { LoadBalancerIngress, TypedLocalObjectReference } from '../types/core-v1.js';
 import type {
   HTTPIngressPath,
@@ -12,7 +14,8 @@ import type {
   NetworkPolicyPeer,
   NetworkPolicyPort,
 } from '../types/networking-v1.js';
-import { BAD_CIDR, BAD_IP, domainPrefixedPath, parsedCidr, validateLabelSelector } from './selectors.js';
+import { validateCidr, validateIp } from './addresses.js';
+import { domainPrefixedPath, validateLabelSelector } from './selectors.js';
 import type { FieldErrors } from './field-errors.js';
 import type { Sent } from './sent.js';
 
@@ -110,7 +113,7 @@ export function validateLoadBalancer(
 ): void {
   (ingress ?? []).forEach(({ ip, hostname }, index) => {
     const at = `status.loadBalancer.ingress[${index}]`;
-    if (ip && !ipaddr.isValid(ip)) errors.invalid(`${at}.ip`, ip, BAD_IP);
+    if (ip) validateIp(errors, `${at}.ip`, ip);
     if (!hostname) return;
     errors.check(`${at}.hostname`, hostname, dns1123Subdomain);
     if (ipaddr.isValid(hostname)) errors.invalid(`${at}.hostname`, hostname, 'must be a DNS name, not an IP address');
@@ -172,15 +175,11 @@ function validateIpBlock(
 ): void {
   const { cidr, except = [] } = block;
   if (!errors.present(`${at}.cidr`, cidr)) return;
-  const whole = parsedCidr(cidr);
-  if (whole === undefined) {
-    errors.invalid(`${at}.cidr`, cidr, BAD_CIDR);
-    return;
-  }
+  const whole = validateCidr(errors, `${at}.cidr`, cidr);
+  if (whole === undefined) return;
   except.forEach((text, index) => {
-    const part = parsedCidr(text);
-    if (part === undefined) errors.invalid(`${at}.except[${index}]`, text, BAD_CIDR);
-    else if (part[0].kind() !== whole[0].kind() || !part[0].match(whole) || whole[1] >= part[1]) {
+    const part = validateCidr(errors, `${at}.except[${index}]`, text);
+    if (part !== undefined && (part === whole || !isSubnet(part, whole))) {
       errors.invalid(`${at}.except[${index}]`, text, 'must be a strict subset of `cidr`');
     }
   });
@@ -198,6 +197,8 @@ function validatePeer(errors: FieldErrors, at: string, peer: Sent<NetworkPolicyP
 
 export function validateNetworkPolicy(errors: FieldErrors, { spec }: Sent<NetworkPolicy>): void {
   validateLabelSelector(errors, 'spec.podSelector', spec?.podSelector);
+  const excess = excessOf(spec);
+  if (excess) errors.forbidden('spec', excess);
   (spec?.ingress ?? []).forEach(({ ports = [], from = [] }, index) => {
     ports.forEach((port, at) => validatePolicyPort(errors, `spec.ingress[${index}].ports[${at}]`, port));
     from.forEach((peer, at) => validatePeer(errors, `spec.ingress[${index}].from[${at}]`, peer));

@@ -1,14 +1,14 @@
 /** Rules of a pod's spec, in pods and in templates (core/v1 `ValidatePodSpec`). */
-import ipaddr from 'ipaddr.js';
 import { dns1123Label, dns1123Subdomain, qualifiedName } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import type { Container, Pod, PodSpec } from '../types/core-v1.js';
+import { validateIp } from './addresses.js';
 import { validateAffinity, validateSpread } from './affinity.js';
 import { validateContainer } from './container.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
 import { validatePodSecurity } from './security-context.js';
-import { BAD_IP, validateAmounts } from './selectors.js';
+import { validateAmounts } from './selectors.js';
 import { validateTolerations } from './tolerations.js';
 import { validateVolumes, type VolumeNames } from './volumes.js';
 
@@ -71,9 +71,7 @@ function validateNames(errors: FieldErrors, at: string, spec: ReadSpec): void {
   if (spec.runtimeClassName) errors.check(`${at}.runtimeClassName`, spec.runtimeClassName, dns1123Subdomain);
   validateLabels(errors, `${at}.nodeSelector`, spec.nodeSelector);
   (spec.hostAliases ?? []).forEach(({ ip, hostnames }, index) => {
-    if (!ipaddr.isValid(ip)) {
-      errors.invalid(`${at}.hostAliases[${index}].ip`, ip, BAD_IP);
-    }
+    validateIp(errors, `${at}.hostAliases[${index}].ip`, ip);
     for (const name of hostnames ?? []) errors.check(`${at}.hostAliases[${index}].hostnames`, name, dns1123Subdomain);
   });
 }
@@ -97,9 +95,7 @@ function validateDns(errors: FieldErrors, at: string, spec: ReadSpec): void {
   if (nameservers.length > MAX_NAMESERVERS) {
     errors.invalid(`${field}.nameservers`, nameservers, `must not have more than ${MAX_NAMESERVERS} nameservers`);
   }
-  nameservers.forEach((ip, index) => {
-    if (!ipaddr.isValid(ip)) errors.invalid(`${field}.nameservers[${index}]`, ip, BAD_IP);
-  });
+  nameservers.forEach((ip, index) => validateIp(errors, `${field}.nameservers[${index}]`, ip));
   if (searches.length > MAX_SEARCHES) {
     errors.invalid(`${field}.searches`, searches, `must not have more than ${MAX_SEARCHES} search paths`);
   }
@@ -111,8 +107,11 @@ function validateDns(errors: FieldErrors, at: string, spec: ReadSpec): void {
     if (domain === '.') return;
     errors.check(`${field}.searches[${index}]`, domain.replace(/\.$/, ''), dns1123Subdomain);
   });
-  options.forEach(({ name }, index) => {
+  options.forEach(({ name, value = '' }, index) => {
     if (!name) errors.required(`${field}.options[${index}]`, 'must not be empty');
+    else if (/[^ -~]/.test(name + value)) {
+      errors.invalid(`${field}.options[${index}]`, { name, value }, 'must consist of printable ASCII characters');
+    }
   });
 }
 
@@ -172,8 +171,9 @@ export function validatePodCreate(errors: FieldErrors, { spec }: DeepReadonly<Po
 
 /** The addresses that a node reports. */
 export function validatePodStatus(errors: FieldErrors, { status }: DeepReadonly<Pod>): void {
-  status?.podIPs?.forEach(({ ip }, index) => {
-    if (!ipaddr.isValid(ip ?? '')) errors.invalid(`status.podIPs[${index}]`, ip ?? '', BAD_IP);
-  });
+  status?.podIPs?.forEach(({ ip }, index) => validateIp(errors, `status.podIPs[${index}]`, ip));
+  status?.hostIPs?.forEach(({ ip }, index) => validateIp(errors, `status.hostIPs[${index}]`, ip));
+  if (status?.podIP) validateIp(errors, 'status.podIP', status.podIP);
+  if (status?.hostIP) validateIp(errors, 'status.hostIP', status.hostIP);
   errors.optionalName('status.nominatedNodeName', status?.nominatedNodeName, dns1123Subdomain);
 }

@@ -1,5 +1,4 @@
 /** Rules of label selectors and resource amounts, shared by many kinds. */
-import ipaddr from 'ipaddr.js';
 import { dns1123Subdomain, labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly, LabelSelector } from '../object.js';
 import { parseQuantity } from '../quantity.js';
@@ -106,14 +105,6 @@ export function validateResources(
   }
   const computes = [limits, requests].some((list) => list?.['cpu'] !== undefined || list?.['memory'] !== undefined);
   if (pages && !computes) errors.forbidden(field, 'HugePages require cpu or memory');
-}
-
-export const BAD_IP = 'must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)';
-export const BAD_CIDR = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';
-
-/** An address and the length of its prefix; undefined for what is none. */
-export function parsedCidr(text: string): [ipaddr.IPv4 | ipaddr.IPv6, number] | undefined {
-  return ipaddr.isValidCIDR(text) ? ipaddr.parseCIDR(text) : undefined;
 }
 
 /** `acme.io/foo`: names of controllers, finalizers and the like that belong to somebody. */

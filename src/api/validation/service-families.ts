@@ -1,9 +1,8 @@
 /** Rules of the cluster IPs and address families of a Service. */
-import ipaddr from 'ipaddr.js';
 import type { DeepReadonly } from '../object.js';
 import type { Service } from '../types/core-v1.js';
+import { validateIp } from './addresses.js';
 import type { FieldErrors } from './field-errors.js';
-import { BAD_IP } from './selectors.js';
 
 type Spec = NonNullable<DeepReadonly<Service>['spec']>;
 
@@ -33,7 +32,7 @@ export function validateServiceFamilies(errors: FieldErrors, spec: Spec): void {
       if (type === 'NodePort' || type === 'LoadBalancer') {
         errors.invalid(`${IPS}[0]`, ip, `may not be set to 'None' for ${type} services`);
       }
-    } else if (!ipaddr.isValid(ip)) errors.invalid(`${IPS}[${index}]`, ip, BAD_IP);
+    } else validateIp(errors, `${IPS}[${index}]`, ip);
   });
   if (clusterIPs.length > 2) errors.invalid(IPS, clusterIPs, 'may only hold up to 2 values');
   if (errors.list.length > before || clusterIPs[0] === 'None') return;

@@ -1,15 +1,16 @@
 /** Rules of Services, Endpoints and EndpointSlices. */
-import ipaddr from 'ipaddr.js';
+import { inNetwork, ipFamilyOf, parseAddress, requireNetwork } from '../../base/ip-address.js';
 import { dns1123Label, dns1123Subdomain, portNumber } from '../names.js';
 import type { DeepReadonly } from '../object.js';
+import { SOURCE_RANGES_ANNOTATION, sourceRangesOf } from '../source-ranges.js';
 import { semanticEqual } from '../strategy/equality.js';
 import type { Endpoints, Service } from '../types/core-v1.js';
 import type { EndpointSlice } from '../types/discovery-v1.js';
+import { validateCidr, validateRoutableIp } from './addresses.js';
 import { validatePortReference } from './container.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
 import { validateLoadBalancer } from './networking.js';
-import { BAD_IP } from './selectors.js';
 import { validateFamiliesUpdate, validateServiceFamilies } from './service-families.js';
 
 const TYPES = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
@@ -79,18 +80,19 @@ export function validateService(errors: FieldErrors, service: DeepReadonly<Servi
   validateLabels(errors, 'spec.selector', spec.selector);
   validateAffinity(errors, spec);
   validateServiceFamilies(errors, spec);
-  (spec.externalIPs ?? []).forEach((ip, index) => {
-    const address = ipaddr.isValid(ip) ? ipaddr.parse(ip).range() : 'none';
-    if (address === 'none') errors.invalid(`spec.externalIPs[${index}]`, ip, BAD_IP);
-    else if (address === 'loopback') {
-      errors.invalid(`spec.externalIPs[${index}]`, ip, 'may not be in the loopback range (127.0.0.0/8, ::1/128)');
-    }
-  });
+  (spec.externalIPs ?? []).forEach((ip, index) => validateRoutableIp(errors, `spec.externalIPs[${index}]`, ip));
   errors.oneOf('spec.externalTrafficPolicy', spec.externalTrafficPolicy, ['Cluster', 'Local']);
   errors.oneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']);
-  if ((spec.loadBalancerSourceRanges ?? []).length > 0 && spec.type !== 'LoadBalancer') {
-    errors.forbidden('spec.LoadBalancerSourceRanges', "may only be used when `type` is 'LoadBalancer'");
-  }
+  validateSourceRanges(errors, service);
+}
+
+function validateSourceRanges(errors: FieldErrors, service: DeepReadonly<Service>): void {
+  const ranges = sourceRangesOf(service);
+  if (ranges.length === 0) return;
+  const listed = (service.spec?.loadBalancerSourceRanges ?? []).length > 0;
+  const field = listed ? 'spec.LoadBalancerSourceRanges' : `metadata.annotations[${SOURCE_RANGES_ANNOTATION}]`;
+  if (service.spec?.type !== 'LoadBalancer') errors.forbidden(field, "may only be used when `type` is 'LoadBalancer'");
+  ranges.forEach((range, index) => validateCidr(errors, listed ? `${field}[${index}]` : field, range));
 }
 
 export const validateServiceStatus = (errors: FieldErrors, { status }: DeepReadonly<Service>) =>
@@ -117,23 +119,11 @@ export function validateServiceUpdate(
  * Unlike upstream, addresses of 127.64.0.0/10 are taken: pods of the `process` runtime have them, and the userspace proxy
  * serves them on the machine where they mean something.
  */
-const isProcessPod = (ip: string) => {
-  const [first, second] = ip.split('.').map(Number);
-  return first === 127 && second !== undefined && second >= 64 && second < 128;
-};
+const PROCESS_PODS = requireNetwork('127.64.0.0/10');
 
 function validateAddress(errors: FieldErrors, field: string, ip: string | undefined): void {
-  if (ip !== undefined && ipaddr.IPv4.isValidFourPartDecimal(ip) && isProcessPod(ip)) return;
-  const range = ip !== undefined && ipaddr.isValid(ip) ? ipaddr.parse(ip).range() : 'none';
-  const forbidden: Readonly<Record<string, string>> = {
-    none: BAD_IP,
-    unspecified: 'may not be unspecified (0.0.0.0 or ::)',
-    loopback: 'may not be in the loopback range (127.0.0.0/8, ::1/128)',
-    linkLocal: 'may not be in the link-local range (169.254.0.0/16, fe80::/10)',
-    multicast: 'may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)',
-  };
-  const why = forbidden[range];
-  if (why !== undefined) errors.invalid(field, ip ?? '', why);
+  const address = parseAddress(ip);
+  if (address === undefined || !inNetwork(address, PROCESS_PODS)) validateRoutableIp(errors, field, ip);
 }
 
 export function validateEndpoints(errors: FieldErrors, endpoints: DeepReadonly<Endpoints>): void {
@@ -168,11 +158,10 @@ export function validateEndpointSlice(errors: FieldErrors, slice: DeepReadonly<E
     if (addresses.length === 0) errors.required(at, 'must contain at least 1 address');
     if (addresses.length > MAX_ADDRESSES) errors.tooMany(at, addresses.length, MAX_ADDRESSES);
     addresses.forEach((address, at2) => {
+      const parsed = parseAddress(address);
       if (addressType === 'FQDN') errors.check(`${at}[${at2}]`, address, dns1123Subdomain);
-      else if (addressType === 'IPv4' && !ipaddr.IPv4.isValidFourPartDecimal(address)) {
-        errors.invalid(`${at}[${at2}]`, address, 'must be a valid IPv4 address');
-      } else if (addressType === 'IPv6' && !ipaddr.IPv6.isValid(address)) {
-        errors.invalid(`${at}[${at2}]`, address, 'must be a valid IPv6 address');
+      else if ((addressType === 'IPv4' || addressType === 'IPv6') && (!parsed || ipFamilyOf(parsed) !== addressType)) {
+        errors.invalid(`${at}[${at2}]`, address, `must be a valid ${addressType} address`);
       } else validateAddress(errors, `${at}[${at2}]`, address);
     });
     if (hostname !== undefined) errors.check(`endpoints[${index}].hostname`, hostname, dns1123Label);

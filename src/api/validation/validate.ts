@@ -22,6 +22,22 @@ function validateSpec(errors: FieldErrors, info: ResourceInfo, object: KubeObjec
   errors.list.push(...bySchema.list.filter(({ field }) => !known.has(field)));
 }
 
+/** Validation ratcheting: an error that the stored object has too does not block an update, so that rules can become stricter. */
+function ratcheted(
+  errors: FieldErrors,
+  object: KubeObject,
+  old: KubeObject,
+  check: (errors: FieldErrors, object: KubeObject) => void,
+): void {
+  const [now, before] = [new FieldErrors(), new FieldErrors()];
+  check(now, object);
+  if (now.list.length === 0) return;
+  check(before, old);
+  const keyOf = ({ field, message }: FieldError) => `${field}\n${message}`;
+  const stored = new Set(before.list.map(keyOf));
+  for (const error of now.list) if (!stored.has(keyOf(error))) errors.list.push(error);
+}
+
 /** All errors of an object that is about to be created: decoded, defaulted and prepared. Empty means valid. */
 export function validateCreate(info: ResourceInfo, object: KubeObject): FieldError[] {
   const errors = new FieldErrors();
@@ -48,12 +64,12 @@ export function validateUpdate(
   if (info.rules !== undefined) return [...errors.list, ...info.rules.validateUpdate(object, old, subresource)];
   const rules = RULES[`${info.group}/${info.kind}`];
   if (subresource === 'status') {
-    rules?.status?.(errors, object);
+    ratcheted(errors, object, old, (found, one) => rules?.status?.(found, one));
     rules?.subresources?.[subresource]?.(errors, object, old);
     validateBySchema(errors, info.schema, object, { required: false, status: true });
     return errors.list;
   }
-  validateSpec(errors, info, object);
+  ratcheted(errors, object, old, (found, one) => validateSpec(found, info, one));
   if (subresource === '') rules?.update?.(errors, object, old);
   else rules?.subresources?.[subresource]?.(errors, object, old);
   return errors.list;

@@ -10,6 +10,7 @@ import { AdmissionChain, type AdmissionPlugin } from './admission.js';
 import { certificateRequestAdmission } from './certificates.js';
 import { defaultIngressClass } from './default-ingress-class.js';
 import { defaultTolerationSeconds, type DefaultTolerationOptions } from './default-toleration-seconds.js';
+import { externalIps } from './external-ips.js';
 import { limitRanger } from './limit-ranger.js';
 import { namespaceLifecycle } from './namespace-lifecycle.js';
 import { nodeRestriction } from './node-restriction.js';
@@ -65,6 +66,7 @@ export function createDefaultAdmission(
     ...more,
     // Upstream allocates while it stores, so after all that may change a Service.
     services,
+    externalIps,
     // Upstream asks while it stores as well.
     rbacEscalation,
     // Last: what is refused is not charged.

@@ -3,7 +3,7 @@
  * by {@link ServiceAllocation.observe}; every hit is checked against the state of the write, and the index is rebuilt
  * from that state whenever it may have missed something. So two Services never share an address in one component.
  */
-import { isIP } from 'node:net';
+import { parseAddress } from '../../base/ip-address.js';
 import type { Random } from '../../base/random.js';
 import { ApiError, invalid, type FieldError } from '../../api/errors.js';
 import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../api/cluster-ipv6.js';
@@ -45,7 +45,8 @@ const wantsHealthCheckPort = ({ type, externalTrafficPolicy }: ServiceSpec) =>
 function claimsOf(object: KubeObject): Claims {
   const { spec } = object as Service;
   if (!spec) return { ips: [], ports: [] };
-  const ips = (spec.clusterIPs ?? (spec.clusterIP ? [spec.clusterIP] : [])).filter((ip) => ip !== '' && ip !== 'None');
+  // Canonical, since an IPv6 address has many spellings.
+  const ips = (spec.clusterIPs ?? [spec.clusterIP]).flatMap((ip) => parseAddress(ip) ?? []);
   const ports = (spec.ports ?? []).flatMap(({ nodePort }) => (nodePort ? [String(nodePort)] : []));
   if (spec.healthCheckNodePort) ports.push(String(spec.healthCheckNodePort));
   return { ips, ports };
@@ -189,7 +190,8 @@ export class ServiceAllocation implements AdmissionPlugin {
     lookups: AdmissionLookups,
   ): void {
     // What is no address at all is validation's to refuse.
-    if (!isIP(address)) return;
+    const canonical = parseAddress(address);
+    if (canonical === undefined) return;
     const refused = (why: string) =>
       refuse(
         name,
@@ -201,7 +203,7 @@ export class ServiceAllocation implements AdmissionPlugin {
     if (offset === undefined || offset === 0 || offset >= range.end) {
       throw refused(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${range.cidr}`);
     }
-    if (this.holder(this.index.ips, address, 'ips', id, lookups) !== undefined) {
+    if (this.holder(this.index.ips, canonical, 'ips', id, lookups) !== undefined) {
       throw refused('provided IP is already allocated');
     }
   }
