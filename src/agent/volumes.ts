@@ -10,6 +10,7 @@ import { Informer } from '../client/informer.js';
 import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import { archivesHandler } from '../node/volumes/archives/volume-archives.js';
 import { ClaimVolumes, type ClaimMounter } from '../node/volumes/claims/claim-volumes.js';
+import { ExclusiveVolumes } from '../node/volumes/claims/exclusive-volumes.js';
 import { CsiPaths } from '../node/volumes/csi/csi-paths.js';
 import { CsiVolumes } from '../node/volumes/csi/csi-volumes.js';
 import { DriverRegistry } from '../node/volumes/csi/driver-registry.js';
@@ -125,6 +126,7 @@ export function createNodeVolumes(
       ...known,
       csi,
       hostPath,
+      exclusive: new ExclusiveVolumes(dataDir),
       acquire: async (volume, directory) => {
         await noteUse(directory, volume);
         await replicated.leases.acquire(volume);

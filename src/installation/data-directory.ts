@@ -3,6 +3,7 @@ import { lstat, readdir, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../host/command.js';
 import { mountPoints } from '../node/volumes/mounts.js';
+import { restoreQuotas } from '../node/volumes/pool/btrfs-quotas.js';
 
 /** Where a data directory on btrfs has subvolumes that can only be read, which go by btrfs' own command alone. */
 const SUBVOLUMES = ['snapshots', 'copies', 'volumes'].map((name) => join('volumes/btrfs', name));
@@ -23,6 +24,7 @@ export async function removeDataDirectory(command: Command, dataDir: string): Pr
         await runOrThrow(command, 'btrfs', ['subvolume', 'delete', entry]);
     }
   }
+  await restoreQuotas(command, join(path, 'volumes/btrfs/volumes'));
   const all = mounts.includes(path) ? (await readdir(path)).map((name) => join(path, name)) : [path];
   for (const entry of all) await rm(entry, { recursive: true, force: true });
 }

@@ -40,6 +40,17 @@ export const classOfVolume = (volume: DeepReadonly<PersistentVolume>): string =>
 export const waitsForConsumer = (storageClass: DeepReadonly<StorageClass> | undefined): boolean =>
   storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
 
+/** Whether `allowedTopologies` lets a node with these labels have volumes of the class. */
+export function allowsNode(
+  { allowedTopologies = [] }: DeepReadonly<StorageClass>,
+  labels: Readonly<Record<string, string>> = {},
+): boolean {
+  const matches = allowedTopologies.some(({ matchLabelExpressions = [] }) =>
+    matchLabelExpressions.every(({ key, values }) => values.includes(labels[key] ?? '')),
+  );
+  return matches || allowedTopologies.length === 0;
+}
+
 /** Whether the claim says that it is bound. Not proof that it is: see {@link boundVolumeOf}. */
 export const isFullyBound = (claim: DeepReadonly<PersistentVolumeClaim>): boolean =>
   Boolean(claim.spec?.volumeName) && annotationOf(claim, ANNOTATION.bindCompleted) !== undefined;

@@ -26,6 +26,10 @@ export class PodCounter {
     return sum;
   }
 
+  get nodeNames(): string[] {
+    return [...this.nodes.keys()].map(({ name }) => name);
+  }
+
   onNode(node: NodeInfo): number {
     return this.nodes.get(node) ?? 0;
   }

@@ -7,6 +7,11 @@ import { isSidecar, isTerminalPhase } from './pod-model.js';
 
 /** Undefined when the pod may run here beside the others. */
 export function admit(pod: Pod, others: readonly Pod[], node: Node | undefined): Verdict | undefined {
+  const os = pod.spec?.os?.name;
+  if (os && os !== (node?.status?.nodeInfo?.operatingSystem || 'linux')) {
+    const message = "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS";
+    return { reason: 'PodOSNotSupported', message, rejected: true };
+  }
   if (!node) return undefined;
   const active = others.filter((other) => !isTerminalPhase(other.status?.phase));
   if (!matchesNode(pod, node)) {

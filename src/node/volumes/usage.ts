@@ -20,7 +20,7 @@ export interface VolumeUsageDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
-  readonly pool: Pick<VolumePool, 'use'>;
+  readonly pool: Pick<VolumePool, 'use' | 'checkQuotas'>;
   /** Whether this machine has the volume itself, not what it kept from before another took it. */
   readonly has: (volume: string) => Promise<boolean>;
   readonly events: EventRecorder;
@@ -86,6 +86,9 @@ export class VolumeUsage implements Service {
 
   /** Looks at all volumes once. */
   async look(): Promise<void> {
+    await this.deps.pool.checkQuotas?.().catch((error: unknown) => {
+      this.deps.log.warn('failed to check volume quotas', { error: errorText(error) });
+    });
     const seen: typeof this.shown = new Map();
     for (const claim of this.deps.claims.list()) {
       const volume = boundVolumeOf(claim, (name) => this.deps.volumes.get('', name));

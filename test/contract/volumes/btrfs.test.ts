@@ -51,6 +51,46 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       .split('\n')
       .filter((line) => line !== '');
 
+  it('can be written to when one byte was asked for', async () => {
+    const { pool } = await machine();
+    await pool.create('tiny', 1);
+    await writeFile(join((await pool.find('tiny')) ?? '', 'file'), 'x', { flush: true });
+    assert.equal((await pool.use('tiny')).capacityBytes, MIB);
+  });
+
+  it('have inconsistent quotas rescanned', async () => {
+    const { pool } = await machine();
+    await pool.create('data', 20 * MIB);
+    const path = (await pool.find('data')) ?? '';
+    await writeFile(join(path, 'file'), Buffer.alloc(MIB, 1), { flush: true });
+    const btrfs = (...args: string[]) => systemCommand.run('btrfs', args);
+    await btrfs('subvolume', 'snapshot', path, join(pool.mount, 'twin'));
+    await btrfs('quota', 'rescan', '-w', path);
+    const id = (await btrfs('inspect-internal', 'rootid', path)).stdout.trim();
+    await btrfs('qgroup', 'create', '1/1', path);
+    await btrfs('qgroup', 'assign', '--no-rescan', `0/${id}`, '1/1', path);
+    const warning = async () => (await btrfs('qgroup', 'show', '--sync', path)).stderr;
+    assert.match(await warning(), /inconsistent/);
+    await pool.checkQuotas();
+    await btrfs('quota', 'rescan', '-W', path);
+    assert.equal(await warning(), '');
+  });
+
+  for (const wasOn of [false, true]) {
+    it(`leave quotas of the machine's own btrfs ${wasOn ? 'on' : 'off'} after uninstall, as they were`, async () => {
+      const { pool: disk } = await machine();
+      await disk.btrfs();
+      if (!wasOn) execFileSync('btrfs', ['quota', 'disable', disk.mount]);
+      const root = join(disk.mount, 'skein');
+      await mkdir(root);
+      await new MachinePool({ command: systemCommand, log: silentLogger }, { root, fileBytes: 0 }).create('data', MIB);
+      const isOn = async () => (await systemCommand.run('btrfs', ['qgroup', 'show', disk.mount])).code === 0;
+      assert.equal(await isOn(), true);
+      await removeDataDirectory(systemCommand, root);
+      assert.equal(await isOn(), wasOn);
+    });
+  }
+
   it('hold no more than their size, say how full they are, and grow', async () => {
     const { directory, pool } = await machine();
     await pool.create('data', 20 * MIB);

@@ -6,7 +6,12 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { EVENTS, LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
-import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
+import { homesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
+import {
+  CONTENT_FINALIZER,
+  VOLUMESNAPSHOTCONTENTS,
+  type VolumeSnapshotContent,
+} from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import type { Event } from '../../../src/api/types/core-v1.js';
 import {
@@ -285,5 +290,33 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await c.startPod();
     await c.volumes.fill('restored', 10 * MIB, { snapshot: 'snap', homes: ['a', 'b', 'c'] });
     assert.deepEqual([await c.read(), await c.read('restored')], ['later', 'rows']);
+  });
+
+  it('has a retained snapshot found by a new content, restored, and deleted with that', async () => {
+    await inUse();
+    await a.volumes.take('data', 'retained');
+    await a.volumes.send('retained', 'b');
+    for (const snapshotHandle of ['retained', 'data', '../volumes/data']) {
+      site.client.seed(VOLUMESNAPSHOTCONTENTS, {
+        metadata: { name: `of-${snapshotHandle.length}`, finalizers: [CONTENT_FINALIZER] },
+        spec: { driver: SKEIN_DRIVER, deletionPolicy: 'Delete', source: { snapshotHandle } },
+      });
+    }
+    const contents = () => site.client.all<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS);
+    await site.until('all have a status', () => contents().every(({ status }) => status));
+    const [found, ...others] = contents().toSorted(
+      (x, y) => Number(y.status?.readyToUse) - Number(x.status?.readyToUse),
+    );
+    assert.ok(found);
+    assert.deepEqual([found.status?.snapshotHandle, homesOfSnapshot(found).sort()], ['retained', ['a', 'b']]);
+    for (const { status } of others) assert.match(status?.error?.message ?? '', /no running node has the snapshot/);
+    await b.volumes.fill('restored', 10 * MIB, { snapshot: 'retained', homes: ['a', 'b'] });
+    assert.equal(await b.read('restored'), 'rows');
+    await site.client.delete(VOLUMESNAPSHOTCONTENTS, '', found.metadata.name ?? '');
+    await site.until('it is deleted', () => contents().length === 2);
+    assert.deepEqual(
+      [await a.volumes.hasSnapshot('retained'), await b.volumes.hasSnapshot('retained')],
+      [false, false],
+    );
   });
 });

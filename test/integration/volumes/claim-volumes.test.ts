@@ -8,6 +8,9 @@ import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/reso
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeSpec } from '../../../src/api/types/core-v1.js';
 import { ClaimVolumes } from '../../../src/node/volumes/claims/claim-volumes.js';
+import { ExclusiveVolumes } from '../../../src/node/volumes/claims/exclusive-volumes.js';
+import { objectSource } from '../../../src/node/volumes/object-source.js';
+import { PodVolumes } from '../../../src/node/volumes/pod-volumes.js';
 import { hostPath } from '../../../src/node/volumes/host-path.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { claim, podWith, refersTo } from '../../unit/api/storage/objects.js';
@@ -71,6 +74,31 @@ const GROUP = 4711;
       await assert.rejects(mount({ volumeMode: 'Block', local: { path: directory } }), /is not a block device/);
       await assert.rejects(mount({ volumeMode: 'Block', hostPath: { path: device } }), /is no block device/);
     });
+  });
+
+  it('with ReadWriteOncePod goes to one pod at a time, also after a restart of the agent', async () => {
+    const { client } = harness();
+    const spec = { volumeName: 'pv', accessModes: ['ReadWriteOncePod' as const] };
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', spec, { [ANNOTATION.bindCompleted]: 'yes' }));
+    client.seed(PERSISTENTVOLUMES, { metadata: { name: 'pv' }, spec: { ...refersTo('data', ''), hostPath: { path } } });
+    const unused = () => assert.fail('not used');
+    const agent = () => {
+      const exclusive = new ExclusiveVolumes(directory);
+      const rest = { pool: { find: unused }, acquire: unused, endedAtMs: unused };
+      const claims = new ClaimVolumes({ client, command: systemCommand, hostPath, exclusive, ...rest });
+      const deps = { claims, objects: objectSource(client), tokens: { token: unused } };
+      return new PodVolumes(deps, { root: directory, tmpfs: false });
+    };
+    const facts = { nodeName: 'a', hostIps: [], podIps: [], allocatable: {} };
+    const start = (volumes: PodVolumes, name: string) => volumes.mount(podWith(name, 'data'), facts);
+    const first = agent();
+    const results = await Promise.allSettled([start(first, 'one'), start(first, 'two')]);
+    assert.deepEqual(results.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
+    const [winner, loser] = results[0].status === 'fulfilled' ? (['one', 'two'] as const) : (['two', 'one'] as const);
+    await assert.rejects(start(agent(), loser), /ReadWriteOncePod access mode and is already in use by another pod/);
+    await start(agent(), winner);
+    await agent().free(`uid-${winner}`);
+    await start(agent(), loser);
   });
 
   it('is not given for a claim that it is not bound to', async () => {

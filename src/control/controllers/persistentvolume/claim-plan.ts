@@ -51,8 +51,8 @@ export interface ClaimView {
   defaultClass(): string | undefined;
   /** A pod that uses the claim, one with a node before others. */
   consumer(): Pod | undefined;
-  /** Where a volume is to be made of which nobody says where; undefined when there is no node. */
-  anyNode(): string | undefined;
+  /** A node for a volume of the class that has no consumer; undefined when there is none. */
+  anyNode(storageClass: StorageClass): string | undefined;
 }
 
 const warning = (reason: string, message: string): Said => ({ type: 'Warning', reason, message });
@@ -128,8 +128,11 @@ function planUnbound(claim: PersistentVolumeClaim, view: ClaimView): ClaimStep {
     return { type: 'wait', said: warning('ProvisioningFailed', `no volume plugin matched name: ${provisioner}`) };
   }
   if (provisioner === SKEIN_DRIVER && selected === undefined) {
-    const node = view.anyNode();
-    return node === undefined ? { type: 'wait' } : { type: 'select', node };
+    const node = view.anyNode(storageClass);
+    if (node !== undefined) return { type: 'select', node };
+    if (!storageClass.allowedTopologies?.length) return { type: 'wait' };
+    const text = `no ready node matches the allowedTopologies of StorageClass "${className}"`;
+    return { type: 'wait', said: warning('ProvisioningFailed', text) };
   }
   const text =
     `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system ` +

@@ -5,11 +5,13 @@
  * holder of the role, or an upstream tool, finds a state it knows at every step. Each write carries the version it is based on: two
  * claims that want one volume, or a cache that is behind, end in a conflict and another look.
  */
+import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { newestDefault } from '../../../api/default-object.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STORAGECLASSES } from '../../../api/resource.js';
 import {
+  allowsNode,
   ANNOTATION,
   annotationOf,
   claimNamesOf,
@@ -94,6 +96,10 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
     },
   });
   nodes.addHandler({
+    onUpsert: (node, previous) => {
+      const isKnown = previous && isFit(previous) && sameJson(previous.metadata.labels, node.metadata.labels);
+      if (isFit(node) && !isKnown) addUnbound();
+    },
     onDelete: () => {
       for (const { metadata } of volumes.list()) addVolume(metadata.name ?? '');
     },
@@ -184,8 +190,8 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
         const living = users.filter(({ metadata }) => !metadata.deletionTimestamp);
         return living.find(({ spec }) => spec?.nodeName) ?? living[0];
       },
-      anyNode: () => {
-        const ready = nodes.list().filter(isFit);
+      anyNode: (storageClass) => {
+        const ready = nodes.list().filter((node) => isFit(node) && allowsNode(storageClass, node.metadata.labels));
         return ready.length === 0 ? undefined : ready[random.int(ready.length)]?.metadata.name;
       },
     };

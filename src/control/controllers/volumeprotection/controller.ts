@@ -7,7 +7,7 @@
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../../api/resource.js';
-import { claimNamesOf } from '../../../api/storage/claims.js';
+import { claimNameOf, claimNamesOf, foreignClaimText } from '../../../api/storage/claims.js';
 import {
   SOURCE_FINALIZER,
   VOLUMESNAPSHOTCONTENTS,
@@ -45,6 +45,19 @@ async function setProtected(
   }
 }
 
+/** The kubelet is done with it, or it was force-deleted: only finalizers keep the object. */
+const isShutDown = (pod: Pod): boolean => isLeaving(pod) && pod.metadata.deletionGracePeriodSeconds === 0;
+
+function usesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
+  // No node starts a pod whose claim is being deleted, so one that has no node yet does not use it.
+  if (!pod.spec?.nodeName) return false;
+  return (pod.spec.volumes ?? []).some((volume) => {
+    if (claimNameOf(pod, volume) !== claim.metadata.name) return false;
+    // In a foreground deletion the pod waits for its ephemeral claims, so they must not wait for it.
+    return !volume.ephemeral || (!isShutDown(pod) && foreignClaimText(pod, volume, claim) === undefined);
+  });
+}
+
 export function claimProtectionController(deps: SharedDeps): Controller {
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const pods = deps.informers.of<Pod>(PODS);
@@ -54,27 +67,30 @@ export function claimProtectionController(deps: SharedDeps): Controller {
       if (isDue(claim, CLAIM_FINALIZER)) controller.queue.add(keyOf(claim));
     },
   });
+  const wakeClaims = (pod: Pod) => {
+    const { namespace = '' } = pod.metadata;
+    for (const name of claimNamesOf(pod)) {
+      const claim = claims.get(namespace, name);
+      if (claim && isLeaving(claim)) controller.queue.add(keyOf(claim));
+    }
+  };
   pods.addHandler({
-    onDelete: (pod) => {
-      const { namespace = '' } = pod.metadata;
-      for (const name of claimNamesOf(pod)) {
-        const claim = claims.get(namespace, name);
-        if (claim && isLeaving(claim)) controller.queue.add(keyOf(claim));
-      }
+    onUpsert: (pod) => {
+      if (isShutDown(pod)) wakeClaims(pod);
     },
+    onDelete: wakeClaims,
   });
 
-  async function isUsed(namespace: string, name: string): Promise<boolean> {
-    const { items } = await deps.client.list<Pod>(PODS, { namespace });
-    // No node starts a pod whose claim is going, so one that has no node yet does not use it.
-    return items.some((pod) => pod.spec?.nodeName !== undefined && claimNamesOf(pod).includes(name));
+  async function isUsed(claim: PersistentVolumeClaim): Promise<boolean> {
+    const { items } = await deps.client.list<Pod>(PODS, { namespace: claim.metadata.namespace ?? '' });
+    return items.some((pod) => usesClaim(pod, claim));
   }
 
   async function reconcile(key: string): Promise<void> {
     const { namespace, name } = splitKey(key);
     const claim = claims.get(namespace, name);
     if (!claim || !isDue(claim, CLAIM_FINALIZER)) return;
-    if (isLeaving(claim) && (await isUsed(namespace, name))) return;
+    if (isLeaving(claim) && (await isUsed(claim))) return;
     await setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, CLAIM_FINALIZER, !isLeaving(claim));
   }
   return controller;

@@ -4,6 +4,7 @@ import { storageClassOf } from '../../../api/quota/usage.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import { compileNodeTerm, type NodePredicate, type SelectableNode } from '../../../api/selectors/node.js';
 import {
+  allowsNode,
   ANNOTATION,
   annotationOf,
   claimNameOf,
@@ -14,6 +15,7 @@ import {
   isFullyBound,
   isMeantFor,
   requestOf,
+  SKEIN_DRIVER,
   waitsForConsumer,
 } from '../../../api/storage/claims.js';
 import { findMatchingVolume } from '../../../api/storage/match.js';
@@ -104,14 +106,8 @@ export function offerOf(
   return { matched, toMake };
 }
 
-function canMake(storageClass: StorageClass, node: SelectableNode): boolean {
-  if (storageClass.provisioner === 'kubernetes.io/no-provisioner') return false;
-  const topologies = storageClass.allowedTopologies ?? [];
-  const isAllowed = topologies.some(({ matchLabelExpressions = [] }) =>
-    matchLabelExpressions.every(({ key, values }) => values.includes(node.labels[key] ?? '')),
-  );
-  return topologies.length === 0 || isAllowed;
-}
+const canMake = (storageClass: StorageClass, node: SelectableNode): boolean =>
+  storageClass.provisioner !== 'kubernetes.io/no-provisioner' && allowsNode(storageClass, node.labels);
 
 /** As far as the driver tells what it has where (upstream's storage capacity tracking). */
 function hasCapacity(
@@ -136,9 +132,7 @@ export function reachOf(
 ): NodePredicate | undefined {
   const rules = volumes.flatMap((volume) => {
     if (annotationOf(volume, COPIES) !== undefined) {
-      const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
-      const current = homesOf(volume).filter((home) => !behind.includes(home));
-      const homes = new Set(current.some(isAlive) ? current : homesOf(volume));
+      const homes = new Set(usableCopies(volume, isAlive));
       return [[(node: SelectableNode) => homes.has(node.name)]];
     }
     const terms = volume.spec?.nodeAffinity?.required?.nodeSelectorTerms.map(compileNodeTerm);
@@ -146,4 +140,37 @@ export function reachOf(
   });
   if (rules.length === 0) return undefined;
   return (node) => rules.every((terms) => terms.some((matches) => matches(node)));
+}
+
+/** Nodes with an up-to-date copy; those that are behind only when no other is alive. */
+function usableCopies(volume: PersistentVolume, isAlive: (node: string) => boolean): string[] {
+  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+  const current = homesOf(volume).filter((home) => !behind.includes(home));
+  return current.some(isAlive) ? current : homesOf(volume);
+}
+
+/**
+ * The nodes where other pods have the pod's volumes; undefined when it is free to choose. A replicated volume is reachable from several
+ * nodes but writable on one, so a pod anywhere else would wait for ever. The same holds for a volume that is still to be made.
+ * @param usersOf the nodes of the pods that use a claim and are not terminating: a drain moves the volume.
+ */
+export function besideUsers(
+  { bound, open }: PodClaims,
+  view: VolumeLister,
+  usersOf: (claim: string) => readonly string[],
+  isAlive: (node: string) => boolean,
+): ReadonlySet<string> | undefined {
+  const ofReplicated = bound
+    .filter((volume) => annotationOf(volume, COPIES) !== undefined)
+    .map((volume) => {
+      const copies = usableCopies(volume, isAlive);
+      return usersOf(volume.spec?.claimRef?.name ?? '').filter((node) => copies.includes(node));
+    });
+  const ofUnmade = open
+    .filter((claim) => view.classes.get('', storageClassOf(claim))?.provisioner === SKEIN_DRIVER)
+    .map((claim) => usersOf(claim.metadata.name ?? ''));
+  const [first, ...others] = [...ofReplicated, ...ofUnmade]
+    .map((nodes) => nodes.filter(isAlive))
+    .filter((nodes) => nodes.length > 0);
+  return first && new Set(first.filter((node) => others.every((nodes) => nodes.includes(node))));
 }

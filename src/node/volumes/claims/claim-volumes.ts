@@ -35,6 +35,7 @@ import type { CsiVolumes } from '../csi/csi-volumes.js';
 import { mountNfs } from '../nfs/nfs-mount.js';
 import { VolumeError } from '../payloads.js';
 import type { VolumePool } from '../pool/volume-pool.js';
+import type { ExclusiveVolumes } from './exclusive-volumes.js';
 import { applyFsGroup } from './ownership.js';
 
 export interface MountedClaim {
@@ -64,7 +65,9 @@ export interface ClaimVolumesDeps {
   readonly acquire: (volume: string, directory: string) => Promise<void>;
   /** When this node last ended who writes to a volume; 0: never. */
   readonly endedAtMs: (volume: string) => Promise<number>;
-  /** Absent where there are no drivers of others. */
+  /** Gives a ReadWriteOncePod volume to one pod. Absent where pods have no files. */
+  readonly exclusive?: Pick<ExclusiveVolumes, 'take'>;
+  /** Absent where there are no third-party CSI drivers. */
   readonly csi?: Pick<CsiVolumes, 'publish' | 'publishInline' | 'release'>;
   /** Checks and makes directories of the machine, as for a pod's own `hostPath`. */
   readonly hostPath: (source: HostPathVolumeSource) => Promise<string>;
@@ -85,6 +88,9 @@ export class ClaimVolumes implements ClaimMounter {
       return { path, readOnly: volume.nfs.readOnly === true };
     }
     const { claim, bound } = await this.boundVolume(pod, volume);
+    if (claim.spec?.accessModes?.includes('ReadWriteOncePod')) {
+      await this.deps.exclusive?.take(bound.metadata.name ?? '', pod.metadata.uid ?? '', directory);
+    }
     const readOnly = volume.persistentVolumeClaim?.readOnly === true || isReadOnly(claim);
     if (csi && bound.spec?.csi && bound.spec.csi.driver !== SKEIN_DRIVER) {
       return csi.publish(pod, bound, readOnly, directory);

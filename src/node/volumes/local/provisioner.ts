@@ -20,8 +20,9 @@ import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { Quantity } from '../../../api/quantity.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
-import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../api/resource.js';
+import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../api/resource.js';
 import {
+  allowsNode,
   ANNOTATION,
   annotationOf,
   boundVolumeOf,
@@ -149,6 +150,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     say(claim, 'Normal', 'Provisioning', `External provisioner is provisioning volume for claim "${keyOf(claim)}"`);
     try {
       check(claim);
+      await checkTopology(storageClass);
       const settings = readParameters(storageClass);
       if (settings.copies > 0) await deps.needCopies();
       const source = await findSource(client, claim, volumes);
@@ -172,6 +174,13 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       const text = `The size of volume ${name} is not enforced on node ${nodeName}, it is a plain directory: ${pool.unlimited}`;
       say(claim, 'Warning', 'VolumeSizeNotEnforced', text);
     }
+  }
+
+  /** The node may come from a pod's `nodeName`, or from an annotation that a user wrote. */
+  async function checkTopology(storageClass: StorageClass): Promise<void> {
+    if (!storageClass.allowedTopologies?.length) return;
+    if (allowsNode(storageClass, (await client.get(NODES, '', nodeName)).metadata.labels)) return;
+    throw new PoolError('ERR_POOL', `node ${nodeName} does not match allowedTopologies`);
   }
 
   async function classOf(claim: PersistentVolumeClaim): Promise<StorageClass | undefined> {

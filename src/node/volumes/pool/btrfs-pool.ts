@@ -8,7 +8,8 @@ import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
-import { errorText } from '../../../base/log.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import { enableQuotas, needsRescan } from './btrfs-quotas.js';
 import {
   checkVolumeName,
   emptyDirectories,
@@ -19,7 +20,8 @@ import {
   type VolumeUse,
 } from './volume-pool.js';
 
-/** Quotas are counted per 4 KiB block, and a new subvolume has some 16 KiB. */
+/** The smallest quota: an empty subvolume has 16 KiB, and each change reserves several times that. */
+const MIN_QUOTA_BYTES = 2 ** 20;
 const TIMEOUT_MS = 60_000;
 const MAKING = '.making-';
 const GOING = '.going-';
@@ -31,12 +33,15 @@ export class BtrfsPool implements VolumePool {
   constructor(
     private readonly command: Command,
     private readonly root: string,
+    private readonly log: Logger,
   ) {}
 
   /** Makes the pool usable: quotas on, remains of interrupted work gone. */
   async prepare(): Promise<void> {
     await mkdir(this.root, { recursive: true, mode: 0o711 });
-    await this.btrfs('quota', 'enable', this.root);
+    if (await enableQuotas(this.command, this.root))
+      this.log.info('enabled btrfs quotas for the whole file system', { path: this.root });
+    await this.checkQuotas();
     await this.sweep();
   }
 
@@ -46,17 +51,18 @@ export class BtrfsPool implements VolumePool {
     const path = join(this.root, `${MAKING}${name}`);
     if (await exists(path)) await this.delete(path);
     await this.btrfs('subvolume', 'create', path);
-    await this.btrfs('qgroup', 'limit', String(bytes), path);
     await chmod(path, 0o777);
+    await this.limit(path, bytes);
     await renameForGood(path, join(this.root, name));
   }
 
   /** A volume with the content of a snapshot of this file system. There must be none of that name. */
   async restore(name: string, bytes: number, snapshot: string): Promise<void> {
+    checkVolumeName(name);
     const path = join(this.root, `${MAKING}${name}`);
     if (await exists(path)) await this.delete(path);
     await this.btrfs('subvolume', 'snapshot', snapshot, path);
-    await this.btrfs('qgroup', 'limit', String(bytes), path);
+    await this.limit(path, bytes);
     await renameForGood(path, join(this.root, name));
   }
 
@@ -69,7 +75,7 @@ export class BtrfsPool implements VolumePool {
   async resize(name: string, bytes: number): Promise<void> {
     const path = await this.need(name);
     await this.checkRoom(bytes);
-    await this.btrfs('qgroup', 'limit', String(bytes), path);
+    await this.limit(path, bytes);
   }
 
   /** Volumes may together be larger than the disk, none alone. Throws {@link PoolError}. */
@@ -77,7 +83,7 @@ export class BtrfsPool implements VolumePool {
     const { bavail, bsize, blocks } = await statfs(this.root);
     if (bytes <= blocks * bsize && bavail * bsize >= Math.min(bytes, freeBytes)) return;
     const has = `${Math.floor((bavail * bsize) / 2 ** 20)} MiB of ${Math.floor((blocks * bsize) / 2 ** 20)} MiB are free`;
-    throw new PoolError('ERR_POOL_FULL', `not enough room for ${Math.ceil(bytes / 2 ** 20)} MiB: ${has}`);
+    throw new PoolError('ERR_POOL_FULL', `not enough free space for ${Math.ceil(bytes / 2 ** 20)} MiB: ${has}`);
   }
 
   async remove(name: string): Promise<void> {
@@ -101,6 +107,19 @@ export class BtrfsPool implements VolumePool {
     const availableBytes = Math.max(0, Math.min(capacityBytes - referenced, bavail * bsize));
     const isReadOnly = await refusesWrites(path);
     return { usedBytes: referenced, capacityBytes, availableBytes, inodes: inodesOf(rest), isReadOnly };
+  }
+
+  /** Starts a rescan when the kernel has stopped enforcing sizes. It runs in the background. */
+  async checkQuotas(): Promise<void> {
+    const options = { timeoutMs: TIMEOUT_MS };
+    if (!needsRescan((await this.command.run('btrfs', ['qgroup', 'show', '-f', this.root], options)).stderr)) return;
+    const { code, stderr } = await this.command.run('btrfs', ['quota', 'rescan', this.root], options);
+    const fields = { path: this.root, ...(code === 0 ? {} : { error: stderr.trim() }) };
+    this.log.warn('btrfs quotas are inconsistent: volume sizes are not enforced until a rescan ends', fields);
+  }
+
+  private async limit(path: string, bytes: number): Promise<void> {
+    await this.btrfs('qgroup', 'limit', String(Math.max(Math.ceil(bytes), MIN_QUOTA_BYTES)), path);
   }
 
   private async sweep(): Promise<void> {
@@ -150,7 +169,7 @@ export function quotaOf(text: string): { readonly referenced: number; readonly l
   const words = text.trim().split('\n').at(-1)?.trim().split(/\s+/) ?? [];
   const [id = '', referenced = '', , limit = ''] = words;
   if (!id.startsWith('0/') || !/^\d+$/.test(referenced)) {
-    throw new PoolError('ERR_POOL', `btrfs qgroup show said what nobody understands: ${text.slice(0, 200)}`);
+    throw new PoolError('ERR_POOL', `unexpected output of btrfs qgroup show: ${text.slice(0, 200)}`);
   }
   return { referenced: Number(referenced), limit: /^\d+$/.test(limit) ? Number(limit) : undefined };
 }

@@ -16,8 +16,9 @@ import { access, mkdir, readFile, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import type { Logger } from '../../../base/log.js';
-import { mountPoints } from '../mounts.js';
+import { isMountPoint } from '../mounts.js';
 import { BtrfsPool } from './btrfs-pool.js';
+import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
 import { mountDevice, mountFile } from './pool-disk.js';
 import { PoolError, type VolumePool, type VolumeUse } from './volume-pool.js';
@@ -47,7 +48,7 @@ export class MachinePool implements VolumePool {
   private readonly file: string;
   /** Settled once it was tried; a pool that could not be opened is tried again. */
   private opened: Promise<VolumePool> | undefined;
-  private limited: VolumePool | undefined;
+  private limited: BtrfsPool | undefined;
 
   constructor(
     private readonly deps: { readonly command: Command; readonly log: Logger },
@@ -91,6 +92,10 @@ export class MachinePool implements VolumePool {
     const pool = await this.holder(name);
     if (!pool) throw new PoolError('ERR_POOL', `there is no volume ${name} on this machine`);
     return pool.use(name);
+  }
+
+  async checkQuotas(): Promise<void> {
+    await this.limited?.checkQuotas();
   }
 
   async trim(): Promise<void> {
@@ -156,8 +161,10 @@ export class MachinePool implements VolumePool {
     await mkdir(this.mount, { recursive: true, mode: 0o711 });
     if (await this.isOnDevice()) await mountDevice(this.disk, this.options.device ?? '');
     else if (!(await isBtrfs(this.mount))) await mountFile(this.disk, this.file, () => this.fileSize());
-    const pool = new BtrfsPool(this.deps.command, this.subvolumes);
+    const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log);
     await pool.prepare();
+    // Not on a file system that others use too.
+    if (await isMountPoint(this.mount)) await keepQuotasConsistent(this.deps.command, this.mount);
     this.limited = pool;
     return pool;
   }
@@ -169,7 +176,7 @@ export class MachinePool implements VolumePool {
   /** Volumes that were made elsewhere before stay there: nothing is mounted over them. */
   private async isOnDevice(): Promise<boolean> {
     const { device } = this.options;
-    if (device === undefined || (await mountPoints()).includes(this.mount)) return false;
+    if (device === undefined || (await isMountPoint(this.mount))) return false;
     if (!(await exists(this.file)) && !(await exists(this.subvolumes))) return true;
     this.deps.log.warn('volumes stay where they are, not on the device that is set', { device, directory: this.mount });
     return false;

@@ -46,6 +46,8 @@ export interface VolumePool {
   listEmpty(): Promise<string[]>;
   /** Gives room that deleted files had back to the disk below, where there is one. */
   trim?(): Promise<void>;
+  /** Repairs the enforcement of sizes, where that can lapse. */
+  checkQuotas?(): Promise<void>;
 }
 
 /** A volume that cannot be made or changed here. */
@@ -61,8 +63,10 @@ export class PoolError extends Error {
 }
 
 /** Names become parts of paths and arguments of programs. */
+export const isVolumeName = (name: string): boolean => /^[a-z0-9][a-z0-9.-]{0,252}$/.test(name);
+
 export function checkVolumeName(name: string): void {
-  if (!/^[a-z0-9][a-z0-9.-]{0,252}$/.test(name)) throw new PoolError('ERR_POOL', `not a name of a volume: ${name}`);
+  if (!isVolumeName(name)) throw new PoolError('ERR_POOL', `invalid volume name ${JSON.stringify(name)}`);
 }
 
 /** Directories with nothing in them; none when there is no such place. */

@@ -29,7 +29,15 @@ export function planCopies(
     self,
     copies,
     refusals,
-  }: { readonly homes: readonly string[]; readonly self: string; readonly copies: number; readonly refusals: Refusals },
+    isAllowed = () => true,
+  }: {
+    readonly homes: readonly string[];
+    readonly self: string;
+    readonly copies: number;
+    readonly refusals: Refusals;
+    /** Whether a node may get a new copy. */
+    readonly isAllowed?: (node: Node) => boolean;
+  },
   nodes: readonly Node[],
   nowMs: number,
 ): CopyPlan {
@@ -41,7 +49,7 @@ export function planCopies(
   );
   const kept = others.filter((home) => !givenUp.includes(home));
   const free = nodes
-    .filter((node) => isReady(node) && !node.spec?.unschedulable)
+    .filter((node) => isReady(node) && !node.spec?.unschedulable && isAllowed(node))
     .map(({ metadata: { name = '' } }) => name)
     .filter((name) => name !== self && !homes.includes(name))
     .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || (a < b ? -1 : 1));

@@ -5,10 +5,11 @@ import type { Command } from '../../../host/command.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
-import { LEASES, PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
-import { capacityOf, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { LEASES, PERSISTENTVOLUMECLAIMS, STORAGECLASSES } from '../../../api/resource.js';
+import { allowsNode, capacityOf, classOfVolume, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer, type Lister } from '../../../client/informer.js';
@@ -117,11 +118,16 @@ export class ReplicatedVolumes implements Receiver {
       },
       node,
     );
+    const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
     const replicator = new Replicator(
       {
         ...deps,
         leases: this.leases,
         snapshots: () => this.snapshots(),
+        allowsCopy: (volume, { metadata }) => {
+          const storageClass = classes.get('', classOfVolume(volume));
+          return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
+        },
         isHere: async (volume) => (await pool.find(volume)) !== undefined,
         used: async () => new Set((await volumeUsers(dataDir)).keys()),
         onLag: (volume, behindMs) => this.tell(volume, behindMs),
@@ -130,7 +136,7 @@ export class ReplicatedVolumes implements Receiver {
     );
     const isMissing = async (volume: string) => !(await pool.find(volume)) && (await this.list(volume)).length === 0;
     const lost = lostVolumes({ ...deps, leases: this.informer, isMissing }, node);
-    this.services = [this.leases, replicator, lost, this.informer];
+    this.services = [this.leases, replicator, lost, this.informer, classes];
   }
 
   /** See {@link Guard.endedAtMs}. */
@@ -231,6 +237,12 @@ export class ReplicatedVolumes implements Receiver {
     if (path?.startsWith(this.deps.pool.mount) === false)
       throw new PoolError('ERR_POOL', `volume ${volume} is a plain directory: there are no snapshots of it`);
     await (await this.snapshots()).take(volume, ONLY, snapshot);
+  }
+
+  async hasSnapshot(snapshot: string): Promise<boolean> {
+    // Replication keeps its own snapshots under the names of volumes.
+    if (snapshot.startsWith(CLONE) || this.deps.volumes.get('', snapshot)) return false;
+    return (await this.list(snapshot)).length > 0;
   }
 
   async send(snapshot: string, node: string): Promise<void> {

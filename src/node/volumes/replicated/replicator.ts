@@ -9,7 +9,7 @@ import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 import { CopyBook } from './copy-book.js';
@@ -25,6 +25,8 @@ export interface ReplicatorDeps extends CopySenderDeps {
   readonly metrics: Metrics;
   readonly volumes: Lister<PersistentVolume>;
   readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release' | 'grants' | 'demand' | 'surpass'>;
+  /** Whether the volume's StorageClass lets a node have a copy; any node unless given. */
+  readonly allowsCopy?: (volume: PersistentVolume, node: Node) => boolean;
   /** Whether the volume itself is on this machine, not only snapshots of it. */
   readonly isHere: (volume: string) => Promise<boolean>;
   /** Volumes that pods on this machine use. */
@@ -317,7 +319,12 @@ export class Replicator implements Service {
     const { clock, nodes } = this.deps;
     const { copies } = settingsOf(volume);
     const refusals = book.refusals(clock.monotonicMs());
-    return planCopies({ homes: homesOf(volume), self: this.node, copies, refusals }, nodes.list(), clock.nowMs());
+    const isAllowed = (node: Node) => this.deps.allowsCopy?.(volume, node) ?? true;
+    return planCopies(
+      { homes: homesOf(volume), self: this.node, copies, refusals, isAllowed },
+      nodes.list(),
+      clock.nowMs(),
+    );
   }
 
   private async noteHomes(

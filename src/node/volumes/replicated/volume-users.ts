@@ -5,15 +5,16 @@ import { join } from 'node:path';
 const FILE = 'volume';
 
 /** To be called before the pod gets the volume. */
-export const noteUse = (directory: string, volume: string): Promise<void> => writeFile(join(directory, FILE), volume);
+export const noteUse = (directory: string, volume: string, file = FILE): Promise<void> =>
+  writeFile(join(directory, file), volume);
 
 /** Uids of pods by volume. */
-export async function volumeUsers(dataDir: string): Promise<Map<string, string[]>> {
+export async function volumeUsers(dataDir: string, file = FILE): Promise<Map<string, string[]>> {
   const users = new Map<string, string[]>();
   for (const uid of await entries(join(dataDir, 'pods'))) {
     const claims = join(dataDir, 'pods', uid, 'volumes', 'kubernetes.io~claim');
     for (const name of await entries(claims)) {
-      const volume = await readFile(join(claims, name, FILE), 'utf8').catch(() => '');
+      const volume = await readFile(join(claims, name, file), 'utf8').catch(() => '');
       if (volume) users.set(volume, [...(users.get(volume) ?? []), uid]);
     }
   }

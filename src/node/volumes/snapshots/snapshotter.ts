@@ -17,6 +17,7 @@ import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer, Lister } from '../../../client/informer.js';
+import { isVolumeName } from '../pool/volume-pool.js';
 import { isAway } from '../replicated/copy-plan.js';
 
 export interface SnapshotterDeps {
@@ -35,12 +36,16 @@ export interface SnapshotData {
   has(volume: string): Promise<boolean>;
   /** Idempotent. */
   take(volume: string, snapshot: string): Promise<void>;
+  /** Whether this machine has a snapshot that a user took, or a copy of one. */
+  hasSnapshot(snapshot: string): Promise<boolean>;
   /** Sends a snapshot to another machine. */
   send(snapshot: string, node: string): Promise<void>;
   remove(snapshot: string): Promise<void>;
 }
 
 const RETRY_MS = 10_000;
+/** A content that names a retained snapshot gets an error when no machine has reported it for so long. */
+const MISSING_AFTER_MS = 30_000;
 
 /** The machines that have the data of a snapshot. */
 export const homesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =>
@@ -73,9 +78,31 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     const content = contents.get('', name);
     if (!content) return;
     if (content.metadata.deletionTimestamp) return remove(content);
+    if (content.spec.source.snapshotHandle) return adopt(content, content.spec.source.snapshotHandle);
     const volume = deps.volumes.get('', content.spec.source.volumeHandle ?? '');
     if (content.status?.snapshotHandle === undefined) return take(content, volume);
     if (homesOfSnapshot(content).includes(node) && volume) return spread(content, volume);
+  }
+
+  /** A retained snapshot that is given a new content: each machine that has it says so. */
+  async function adopt(content: VolumeSnapshotContent, snapshotHandle: string): Promise<ReconcileResult | void> {
+    if (!isVolumeName(snapshotHandle) || !(await data.hasSnapshot(snapshotHandle))) {
+      return reportMissing(content, snapshotHandle);
+    }
+    const homes = homesOfSnapshot(content);
+    const placed = homes.includes(node) ? content : await place(content, [...homes, node]);
+    if (placed.status?.readyToUse) return;
+    const status = { snapshotHandle, creationTime: clock.nowMs() * 1e6, readyToUse: true };
+    await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, { ...placed, status });
+    log.info('adopted a retained snapshot', { snapshot: snapshotHandle, content: content.metadata.name ?? '' });
+  }
+
+  async function reportMissing(content: VolumeSnapshotContent, handle: string): Promise<ReconcileResult | void> {
+    if (content.status?.readyToUse || content.status?.error) return;
+    const leftMs = Date.parse(content.metadata.creationTimestamp ?? '') + MISSING_AFTER_MS - clock.nowMs();
+    if (leftMs > 0) return { requeueAfterMs: leftMs };
+    const error = { message: `no running node has the snapshot ${handle}`, time: rfc3339(clock.nowMs()) };
+    await client.updateStatus(VOLUMESNAPSHOTCONTENTS, { ...content, status: { readyToUse: false, error } });
   }
 
   async function take(
@@ -84,7 +111,6 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   ): Promise<ReconcileResult | void> {
     const { name = '' } = content.metadata;
     const { volumeHandle = '' } = content.spec.source;
-    // One that was there before it had an object: who makes that says where it is.
     if (!volumeHandle) return;
     // It may come here before anybody has taken one.
     if (!(await data.has(volumeHandle))) return { requeueAfterMs: RETRY_MS };
@@ -154,7 +180,8 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     const homes = homesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));
     const isNobodys = homes.length === 0;
     if (!isNobodys && !homes.includes(node)) return { requeueAfterMs: RETRY_MS };
-    if (content.spec.deletionPolicy === 'Delete' && !isNobodys) await data.remove(name);
+    if (content.spec.deletionPolicy === 'Delete' && !isNobodys)
+      await data.remove(content.spec.source.snapshotHandle ?? name);
     const others = homes.filter((home) => home !== node);
     try {
       if (others.length > 0) await place(content, others);

@@ -93,6 +93,65 @@ describe('the scheduler and volumes', () => {
     await until('placed', () => nodeOf('web') === selected);
   });
 
+  describe('with a replicated volume', () => {
+    const on = (nodeName: string, metadata: Partial<Pod['metadata']> = {}) => {
+      const pod = podWith('old', 'data');
+      const spec = { ...pod.spec, containers: pod.spec?.containers ?? [], nodeName };
+      client.seed<Pod>(PODS, { metadata: { ...pod.metadata, ...metadata }, spec });
+    };
+    const wants = (host: string) => {
+      const pod = podWith('new', 'data');
+      const nodeSelector = { 'kubernetes.io/hostname': host };
+      client.seed<Pod>(PODS, { ...pod, spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeSelector } });
+    };
+    beforeEach(() => {
+      const annotations = { 'volumes.skein.dev/copies': 'a,b' };
+      client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data'), { annotations }));
+      client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { volumeName: 'v' }, DONE));
+    });
+
+    it('places pods beside the one that uses it', async () => {
+      on('b');
+      const names = ['one', 'two', 'three', 'four'];
+      for (const name of names) client.seed<Pod>(PODS, podWith(name, 'data'));
+      await until('placed', () => names.every(nodeOf));
+      assert.deepEqual(names.map(nodeOf), ['b', 'b', 'b', 'b']);
+    });
+
+    it("places a pod on the copy's node only when the other is gone", async () => {
+      on('b');
+      wants('a');
+      await until('refused', () => /another pod uses the ReadWriteOnce volume/.test(refusal('new') ?? ''));
+      await client.delete(PODS, 'ns', 'old', { gracePeriodSeconds: 0 });
+      await until('placed', () => nodeOf('new') === 'a');
+    });
+
+    it('moves it away from a terminating pod', async () => {
+      on('b', { deletionTimestamp: '2026-01-01T00:00:00Z' });
+      wants('a');
+      await until('placed', () => nodeOf('new') === 'a');
+    });
+
+    it('moves it away from a lost node', async () => {
+      on('b');
+      await client.delete(NODES, '', 'b');
+      wants('a');
+      await until('placed', () => nodeOf('new') === 'a');
+    });
+  });
+
+  it('selects one node for pods that share a claim without a volume', async () => {
+    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
+    const names = ['one', 'two', 'three', 'four'];
+    for (const name of names) client.seed<Pod>(PODS, podWith(name, 'data'));
+    await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] !== undefined);
+    const annotations = { 'volumes.skein.dev/copies': 'a,b' };
+    client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data'), { annotations }));
+    await bind('data', 'v');
+    await until('placed', () => names.every(nodeOf));
+    assert.deepEqual([...new Set(names.map(nodeOf))], [claimNamed('data')?.metadata.annotations?.[SELECTED]]);
+  });
+
   it('chooses again when the machine that was selected has no room', async () => {
     client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
     client.seed<Pod>(PODS, podWith('web', 'data'));

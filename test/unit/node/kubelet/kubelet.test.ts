@@ -162,6 +162,13 @@ describe('kubelet', () => {
     await until(() => reasons().includes('NodeAffinity'), 100);
   });
 
+  it('fails a pod for another operating system', async () => {
+    await create({ os: { name: 'linux' } });
+    await create({ os: { name: 'windows' } }, 'windows');
+    await until(() => pod()?.status?.phase === 'Running' && pod('windows')?.status?.phase === 'Failed');
+    assert.equal(pod('windows')?.status?.reason, 'PodOSNotSupported');
+  });
+
   it('ends a deleted pod and lets the API forget it', async () => {
     await create({});
     await until(() => pod()?.status?.phase === 'Running');

@@ -214,4 +214,20 @@ describe('volumes of a machine', () => {
       `The size of volume ${spec?.volumeName} is not enforced on node h1, it is a plain directory: the kernel has no btrfs`,
     ]);
   });
+
+  it('are made only on nodes that allowedTopologies names, also with Immediate binding', async () => {
+    const allowedTopologies = [{ matchLabelExpressions: [{ key: 'zone', values: ['east'] }] }];
+    await h.client.create(STORAGECLASSES, storageClass('east', { volumeBindingMode: 'Immediate', allowedTopologies }));
+    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+    await h.client.updateStatus(NODES, { ...(await h.client.get(NODES, '', 'h1')), status });
+    await h.client.create(PERSISTENTVOLUMECLAIMS, claim('free', '1Gi', { storageClassName: 'east' }));
+    await make('selected', '1Gi', { storageClassName: 'east' });
+    const failures = (await said('ProvisioningFailed')).join();
+    assert.match(failures, /no ready node matches the allowedTopologies/);
+    assert.match(failures, /node h1 does not match allowedTopologies/);
+    assert.equal(pool.volumes.size, 0);
+    await h.client.patch(NODES, '', 'h1', 'merge', { metadata: { labels: { zone: 'east' } } });
+    await h.clock.advance(200);
+    assert.equal((await read('free')).status?.phase, 'Bound');
+  });
 });

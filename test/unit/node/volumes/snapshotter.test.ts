@@ -12,6 +12,7 @@ describe('a deleted snapshot', () => {
     const unasked = () => assert.fail('nobody asks');
     const data = {
       has: unasked,
+      hasSnapshot: unasked,
       take: unasked,
       send: unasked,
       remove: async (name: string) => void removed.push(name),

@@ -46,6 +46,30 @@ describe('the protection of volumes in use', () => {
     assert.equal(claims().length, 0);
   });
 
+  it('releases an ephemeral claim when its pod has shut down and only waits for it', async () => {
+    const volumes = [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: {} } } }];
+    const { metadata } = await h.client.create<Pod>(PODS, {
+      metadata: { namespace: 'ns', name: 'user', finalizers: ['foregroundDeletion'] },
+      spec: { containers: [{ name: 'c', image: 'x' }], nodeName: 'node-1', volumes },
+    });
+    const ownerReferences = [
+      { apiVersion: 'v1', kind: 'Pod', name: 'user', uid: metadata.uid ?? '', controller: true },
+    ];
+    const made = claim([FINALIZER]);
+    await h.client.create(PERSISTENTVOLUMECLAIMS, {
+      ...made,
+      metadata: { ...made.metadata, name: 'user-data', ownerReferences },
+    });
+    await h.run(claimProtectionController(h));
+    await h.client.delete(PODS, 'ns', 'user', { gracePeriodSeconds: 30 });
+    await h.client.delete(PERSISTENTVOLUMECLAIMS, 'ns', 'user-data');
+    await h.clock.advance(1000);
+    assert.equal(claims().length, 1);
+    await h.client.delete(PODS, 'ns', 'user', { gracePeriodSeconds: 0 });
+    await h.clock.advance(1000);
+    assert.deepEqual([claims().length, h.client.all(PODS).length], [0, 1]);
+  });
+
   const endings: Record<string, (snapshot: VolumeSnapshot) => Promise<unknown>> = {
     'is ready': (snapshot) => h.client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: { readyToUse: true } }),
     'cannot begin': (snapshot) =>

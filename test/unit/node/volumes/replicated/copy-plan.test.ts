@@ -27,6 +27,12 @@ describe('where copies of a volume go', () => {
     assert.deepEqual(plan(['a'], [node('a')]).targets, []);
   });
 
+  it('is a machine that the class allows', () => {
+    const isAllowed = ({ metadata }: Node) => metadata.name !== 'b';
+    const wanted = { homes: ['a'], self: 'a', copies: 2, refusals: { all: [], lasting: [] }, isAllowed };
+    assert.deepEqual(planCopies(wanted, THREE, NOW).targets, ['c']);
+  });
+
   it('is not elsewhere at once when a machine with a copy is away, but after a while', () => {
     const away = (forMs: number) => plan(['a', 'b'], [node('a'), node('b', false, forMs), node('c')]);
     assert.deepEqual([away(1_000).targets, copiesAfter(away(1_000), [])], [[], ['b']]);

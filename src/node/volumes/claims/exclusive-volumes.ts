@@ -1,0 +1,30 @@
+/**
+ * Enforces ReadWriteOncePod on the node, for pods that bypass the scheduler with `nodeName`. Who has a volume is a file in the pod's
+ * directory, so it outlives the agent and goes with the pod's volumes.
+ */
+import { KeyedMutex } from '../keyed-mutex.js';
+import { VolumeAwaited } from '../payloads.js';
+import { noteUse, volumeUsers } from '../replicated/volume-users.js';
+
+const FILE = 'exclusive';
+
+export class ExclusiveVolumes {
+  private readonly turns = new KeyedMutex();
+
+  constructor(private readonly dataDir: string) {}
+
+  /**
+   * Idempotent. Throws {@link VolumeAwaited} while another pod has the volume.
+   * @param directory of the pod's volume.
+   */
+  take(volume: string, podUid: string, directory: string): Promise<void> {
+    return this.turns.take(volume, async () => {
+      const users = (await volumeUsers(this.dataDir, FILE)).get(volume) ?? [];
+      if (users.includes(podUid)) return;
+      if (users.length > 0) {
+        throw new VolumeAwaited('volume uses the ReadWriteOncePod access mode and is already in use by another pod');
+      }
+      await noteUse(directory, volume, FILE);
+    });
+  }
+}
