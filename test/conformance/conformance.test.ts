@@ -8,7 +8,7 @@
  *   SKEIN_CONFORMANCE_FOCUS        only rows whose id or name matches this pattern
  *   SKEIN_CONFORMANCE_BLOCK        only rows of these blocks, separated by commas
  *   SKEIN_CONFORMANCE_SLOW         also rows that take minutes by nature
- *   SKEIN_CONFORMANCE_REPORT       the scoreboard: what it has as passed must pass, and a whole run on hosts writes it anew
+ *   SKEIN_CONFORMANCE_REPORT       the scoreboard's file, which a whole run on hosts rewrites
  *   SKEIN_CONFORMANCE_RESUME       go on with what an interrupted run of the same commit left
  *   SKEIN_CONFORMANCE_JOBS         rows under way at a time (6)
  */
@@ -21,7 +21,7 @@ import { startHosts } from './clusters/hosts.js';
 import { startInProcess } from './clusters/in-process.js';
 import { openCluster } from './clusters/kubeconfig.js';
 import { OutcomeFile } from './outcome-file.js';
-import { formatReport, readPassed, writeReport, type Results } from './report.js';
+import { formatReport, writeReport, type Results } from './report.js';
 import { describeRows } from './suite.js';
 import { readKnownFailures, readRows } from './table.js';
 
@@ -30,7 +30,6 @@ const setting = (name: string) => process.env[`SKEIN_CONFORMANCE_${name}`] || un
 const focus = new RegExp(setting('FOCUS') ?? '');
 const blocks = setting('BLOCK')?.split(',');
 const report = setting('REPORT');
-const passedBefore = report === undefined ? new Set<string>() : readPassed(report);
 
 const all = readRows();
 const rows = all.filter(
@@ -61,8 +60,6 @@ describeRows('Kubernetes conformance', {
   concurrency: Number(setting('JOBS') ?? 6),
   start,
   ...(file ? { file } : {}),
-  // For the scoreboard, only what passed before.
-  counts: ({ id }) => report === undefined || passedBefore.has(id),
   ended: (outcomes, { description, runsContainers }) => {
     const results: Results = { rows, outcomes, known: readKnownFailures(), implemented: (id) => ALL[id] !== undefined };
     const isWhole = runsContainers && rows.length === all.length;

@@ -1,5 +1,5 @@
 /** The scoreboard, as text and as docs/conformance.md. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import type { Outcome } from './run.js';
 import { BLOCKS, type Row } from './table.js';
 
@@ -60,15 +60,6 @@ function errorLine({ outcomes }: Results, { id }: Row): string {
     .slice(0, 300);
 }
 
-const PASSED_HEADING = '## Passed';
-
-/** Row ids that the file lists as passed. */
-export function readPassed(file: string): ReadonlySet<string> {
-  if (!existsSync(file)) return new Set();
-  const section = readFileSync(file, 'utf8').split(`${PASSED_HEADING}\n`)[1]?.split('\n## ')[0] ?? '';
-  return new Set([...section.matchAll(/`([^`]+)`/g)].map(([, id]) => id ?? ''));
-}
-
 const escapeCell = (text: string) => text.replaceAll('|', '\\|').replaceAll('<', '&lt;');
 
 function byBlock(results: Results, state: State): string[] {
@@ -117,7 +108,7 @@ export function writeReport(file: string, results: Results, cluster: string): vo
     ),
     '',
     ...(notRun.length === 0 ? [] : ['## Not run', '', ...notRun.map((row) => `- \`${row.id}\`: ${whyNot(row)}`), '']),
-    PASSED_HEADING,
+    '## Passed',
     '',
     ...byBlock(results, 'passed'),
     '',

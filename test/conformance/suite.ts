@@ -4,6 +4,7 @@ import type { Cluster } from './clusters/cluster.js';
 import type { OutcomeFile } from './outcome-file.js';
 import { runRows, type Outcome } from './run.js';
 import { BLOCKS, readKnownFailures, readRows, type Row } from './table.js';
+import { verdictOf } from './verdict.js';
 
 export interface Suite {
   /** Each gets a test; those that are not run say so. */
@@ -15,8 +16,6 @@ export interface Suite {
   start(this: void): Promise<Cluster>;
   /** Keeps outcomes; rows of which it has one already are not run again. */
   readonly file?: OutcomeFile;
-  /** Whether the failure of a row that is not listed as known fails its test. */
-  counts?(this: void, row: Row): boolean;
   ended?(this: void, outcomes: ReadonlyMap<string, Outcome>, cluster: Cluster): void;
 }
 
@@ -27,28 +26,19 @@ const SLOW_ROW_TIMEOUT_MS = 10 * 60_000;
 const rankOf = ({ note, image }: Row): number => (note === 'slow' ? 0 : image === 'no container' ? 2 : 1);
 
 export function describeRows(title: string, suite: Suite): void {
-  const { rows, slow = false, concurrency, start, file, counts = () => true, ended } = suite;
+  const { rows, slow = false, concurrency, start, file, ended } = suite;
   const toRun = rows.filter(({ id, note }) => ALL[id] !== undefined && (slow || note !== 'slow'));
   const known = readKnownFailures();
   const ids = new Set(readRows().map(({ id }) => id));
   const unknown = [...Object.keys(ALL), ...known.keys()].filter((id) => !ids.has(id));
 
-  /** A failure counts unless it is expected. */
   function judge(mocha: Mocha.Context, row: Row, outcome: Outcome): void {
-    const { id } = row;
-    const reason = known.get(id);
-    if (outcome.kind === 'passed') {
-      if (reason !== undefined) process.stdout.write(`      ${id} passes: remove it from known-failures.txt\n`);
-    } else if (outcome.kind === 'not run') {
-      process.stdout.write(`      not run: ${id}: ${outcome.why}\n`);
-      mocha.skip();
-    } else if (reason !== undefined || !counts(row)) {
-      const [first = ''] = outcome.error.message.split('\n');
-      process.stdout.write(`      known failure: ${id}: ${first} (${reason ?? 'new'})\n`);
-      mocha.skip();
-    } else {
-      throw outcome.error;
-    }
+    const verdict = verdictOf(outcome, known.get(row.id));
+    if (verdict.kind === 'fail') throw verdict.error;
+    if (verdict.kind === 'pass') return;
+    // test/allowed-skips.txt goes by titles.
+    if (mocha.test) mocha.test.title += ` (${verdict.why})`;
+    mocha.skip();
   }
 
   describe(title, function () {

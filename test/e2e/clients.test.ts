@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
-import { kubectlOf } from './harness/kubectl.js';
+import { kubectlOf, kubectlVersions } from './harness/kubectl.js';
 import { eventually } from './harness/wait.js';
 import { loudlySkipped } from './harness/report.js';
 
-const VERSIONS = ['1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33'];
+const VERSIONS = kubectlVersions('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33');
 /** The oldest, the first to speak only WebSocket, and the newest. */
-const STREAMING = ['1.27', '1.30', '1.33'];
+const STREAMING = kubectlVersions('1.27', '1.30', '1.33');
 
 const manifest = (name: string, more = '') => `apiVersion: v1
 kind: ConfigMap
@@ -24,11 +24,10 @@ ${more}`;
 describe('kubectl through any peer', function () {
   this.timeout(60_000);
   const cluster = useCluster(2);
-  const present = VERSIONS.filter((version) => kubectlOf(version));
 
   before('a pod runs on h1', async function () {
-    if (present.length === 0) {
-      loudlySkipped('there is no kubectl.1.27 ... kubectl.1.33 on this machine');
+    if (VERSIONS.length === 0) {
+      loudlySkipped('there is no kubectl on PATH');
       this.skip();
     }
     const api = await cluster.api(1);
@@ -57,7 +56,7 @@ describe('kubectl through any peer', function () {
 
   const as = (version: string) => ({ program: kubectlOf(version) as string, timeoutMs: 20_000 });
 
-  for (const version of present) {
+  for (const version of VERSIONS) {
     it(`${version} applies, shows, changes and deletes`, async () => {
       const name = `tool-${version.replace('.', '-')}`;
       const k = (host: number, args: string[], input = '') =>
@@ -82,7 +81,7 @@ describe('kubectl through any peer', function () {
     });
   }
 
-  for (const version of STREAMING.filter((one) => present.includes(one))) {
+  for (const version of STREAMING) {
     it(`${version} reads logs and runs commands in a pod of another peer`, async () => {
       const k = (args: string[], input = '') => cluster.kubectlMust(2, args, { ...as(version), input });
       assert.equal(await k(['logs', 'talker']), 'one\ntwo\n');
@@ -94,7 +93,7 @@ describe('kubectl through any peer', function () {
     });
   }
 
-  for (const version of STREAMING.filter((one) => present.includes(one))) {
+  for (const version of STREAMING) {
     it(`${version} gets all of a command's output and of a file, however slowly it reads`, async () => {
       const kubectl = `${kubectlOf(version)} --kubeconfig ${cluster.kubeconfig} --server https://${cluster.agent(2).address}:6443`;
       const shell = (command: string) => must('sh', ['-c', command], { timeoutMs: 50_000 });
@@ -115,7 +114,7 @@ describe('kubectl through any peer', function () {
 
   describe('with a manifest that is wrong', () => {
     const refused = async (host: number, args: string[], input: string) => {
-      const version = present.at(-1) as string;
+      const version = VERSIONS.at(-1) as string;
       const { code, stdout, stderr } = await cluster.kubectl(host, args, { ...as(version), input });
       assert.equal(code, 1, `ended with ${code}: ${stdout}`);
       return stderr.trim();
@@ -162,7 +161,7 @@ describe('kubectl through any peer', function () {
 
     it('says that it exists already', async () => {
       await cluster.kubectlMust(1, ['create', '-f', '-'], {
-        ...as(present.at(-1) as string),
+        ...as(VERSIONS.at(-1) as string),
         input: manifest('twice'),
       });
       const text = await refused(2, ['create', '-f', '-'], manifest('twice'));

@@ -12,12 +12,12 @@ import { join } from 'node:path';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
-import { kubectlOf } from './harness/kubectl.js';
+import { kubectlOf, kubectlVersions } from './harness/kubectl.js';
 import { loudlySkipped } from './harness/report.js';
 import { eventually } from './harness/wait.js';
 
-const STREAMING = ['1.27', '1.30', '1.33'];
-const NEWEST = '1.33';
+const STREAMING = kubectlVersions('1.27', '1.30', '1.33');
+const NEWEST = STREAMING.at(-1) ?? '';
 
 const SCRIPT = 'echo one; echo two; mkdir -p www; echo served >www/index.html; exec busybox httpd -f -p 8080 -h www';
 const MANIFEST = `apiVersion: apps/v1
@@ -95,8 +95,8 @@ describe('kubectl and containers', function () {
   const fetched = async (url: string) => (await fetch(url, { signal: AbortSignal.timeout(5_000) })).text();
 
   before('a Deployment and a pod of two containers run on h1', async function () {
-    if (STREAMING.some((version) => kubectlOf(version) === undefined)) {
-      loudlySkipped('there is no kubectl.1.27, 1.30 and 1.33 on this machine');
+    if (STREAMING.length === 0) {
+      loudlySkipped('there is no kubectl on PATH');
       this.skip();
     }
     directory = await mkdtemp(join(tmpdir(), 'skein-kubectl-'));

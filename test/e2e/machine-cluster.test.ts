@@ -1,15 +1,14 @@
 /** A cluster on one machine, from a file as people have it for kind, on a Docker Engine of its own. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Lab, noHostsReason, ROOT } from './harness/lab.js';
+import { Lab, noHostsReason } from './harness/lab.js';
 import { loudlySkipped } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from './harness/wait.js';
+import { commandLine, MAIN } from './harness/program.js';
 
-const MAIN = join(ROOT, 'dist/cli/main.js');
 const FILE = (folder: string) => `
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
@@ -50,7 +49,7 @@ describe('a cluster on one machine', function () {
     assert.equal(code, 0, `${argv.join(' ')}: ${stderr}${stdout}`);
     return stdout;
   };
-  const skein = (line: string, input?: string) => type(['node', MAIN, ...line.split(' ')], input);
+  const skein = (line: string, input?: string) => type(commandLine(MAIN, ...line.split(' ')), input);
   const kept = async () =>
     (
       await Promise.all(
@@ -64,7 +63,6 @@ describe('a cluster on one machine', function () {
       loudlySkipped(reason);
       this.skip();
     }
-    assert(existsSync(MAIN), 'there is no build: run scripts/setup first');
     folder = await mkdtemp(join(tmpdir(), 'skein-machine-'));
     await mkdir(join(folder, 'site'));
     await writeFile(join(folder, 'site/index.html'), 'from this machine');

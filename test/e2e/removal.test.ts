@@ -1,18 +1,16 @@
 /** A machine is removed for good: nobody talks to it, nothing it has counts any more, and it may come back only as another. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ROOT } from './harness/lab.js';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from './harness/wait.js';
 import type { Json } from './harness/api.js';
+import { MAIN } from './harness/program.js';
 
-const MAIN = join(ROOT, 'dist/cli/main.js');
 const WAIT_MS = 120_000;
 
 describe('a removed peer', function () {
@@ -32,7 +30,6 @@ describe('a removed peer', function () {
     );
 
   before('three agents', async () => {
-    assert(existsSync(MAIN), 'there is no build: run scripts/setup first');
     folder = await mkdtemp(join(tmpdir(), 'skein-removal-'));
     agents = await localAgents(3, folder);
     await startTogether(MAIN, agents);

@@ -1,20 +1,18 @@
 /** A cluster is taken from this build to the next one peer by peer, while clients write and watch. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Json } from './harness/api.js';
 import { ConfigMapWatch } from './harness/config-map-watch.js';
-import { ROOT } from './harness/lab.js';
 import { localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from './harness/wait.js';
 import { describeFailures, WriteLoad } from './harness/write-load.js';
 import { makeNextBuild } from './upgrade/next-build.js';
+import { MAIN as THIS_BUILD } from './harness/program.js';
 
-const THIS_BUILD = join(ROOT, 'dist/cli/main.js');
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 
 describe('a rolling upgrade', function () {
@@ -32,7 +30,6 @@ describe('a rolling upgrade', function () {
   };
 
   before('three agents of this build', async () => {
-    assert(existsSync(THIS_BUILD), 'there is no build: run scripts/setup first');
     folder = await mkdtemp(join(tmpdir(), 'skein-upgrade-'));
     next = await makeNextBuild();
     agents = await localAgents(3, folder);

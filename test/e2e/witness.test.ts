@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MAIN } from './harness/agent.js';
+import { MAIN } from './harness/program.js';
 import { localAgents, type LocalAgent } from './harness/local-agent.js';
 import { eventually } from './harness/wait.js';
 

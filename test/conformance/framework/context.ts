@@ -63,7 +63,7 @@ export class Context {
 
   /** Rows whose subject is what containers do. */
   needsContainers(): void {
-    if (!this.cluster.runsContainers) throw new NotRun('needs containers that run (--hosts)');
+    if (!this.cluster.runsContainers) throw new NotRun('needs real containers');
   }
 
   /** Whether the API servers are told to be at this machine's loopback. */

@@ -2,15 +2,14 @@
 import { usesContainerd } from './containerd.js';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { appendFile, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ALLOCATOR } from '../../../src/host/frugal-memory.js';
 import { must } from './command.js';
-import { ROOT, type Lab } from './lab.js';
+import type { Lab } from './lab.js';
+import { commandLine, MAIN } from './program.js';
 
-/** The build, or the program that is named: benchmarks measure the one that is installed. */
-export const MAIN = process.env['SKEIN_PROGRAM'] ?? join(ROOT, 'dist/cli/main.js');
+export { MAIN };
 
 export class Agent {
   readonly name: string;
@@ -57,13 +56,12 @@ export class Agent {
 
   /** The command line of `skein …` on this host. */
   skein(...args: string[]): { program: string; args: string[]; env: Record<string, string> } {
-    return this.lab.commandOn(this.host, [process.execPath, MAIN, ...args]);
+    return this.lab.commandOn(this.host, commandLine(MAIN, ...args));
   }
 
   /** Starts the process; does not wait until it is ready. */
   async start(...flags: string[]): Promise<void> {
     if (this.running) throw new Error(`agent ${this.name} runs already`);
-    if (!existsSync(MAIN)) throw new Error('there is no build: run scripts/setup first');
     await appendFile(this.logFile, `--- start of ${this.name} at ${new Date().toISOString()}\n`);
     const log = await open(this.logFile, 'a');
     const { program, args, env } = this.skein('agent', ...this.flags(), ...flags);

@@ -1,14 +1,15 @@
 /** Chromium, as a user has it: every message of a page's console that is an error is kept. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser as Chromium, type BrowserContextOptions, type Page } from 'playwright-core';
+import { findProgram } from './find-program.js';
 
-const PROGRAMS = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
+const PROGRAMS = ['chromium', 'chromium-browser', 'google-chrome'];
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');
 
 /** Undefined where there is none. */
-export const chromiumProgram = (): string | undefined => PROGRAMS.find((program) => existsSync(program));
+export const chromiumProgram = (): string | undefined => PROGRAMS.map((name) => findProgram(name)).find(Boolean);
 
 export class Browser {
   private constructor(private readonly chromium: Chromium) {}

@@ -1,26 +1,37 @@
-/** The real kubectl, of the versions this machine has. */
-import { accessSync, constants } from 'node:fs';
-import { join } from 'node:path';
+/**
+ * The real kubectl: `kubectl` on PATH, and other versions named like `kubectl.1.27`, on PATH or in the directory that `kubectl`
+ * links to (as the Google Cloud SDK installs them).
+ */
+import { execFileSync } from 'node:child_process';
+import { realpathSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { run, type Result, type RunOptions } from './command.js';
+import { findProgram } from './find-program.js';
 
-const DIRECTORIES = [...(process.env['PATH'] ?? '').split(':'), '/usr/lib/google-cloud-sdk/bin'];
+const onPath = findProgram('kubectl');
+const named = (version: string) => findProgram(`kubectl.${version}`, onPath ? [dirname(realpathSync(onPath))] : []);
 
-function find(name: string): string | undefined {
-  return DIRECTORIES.map((directory) => join(directory, name)).find((path) => {
-    try {
-      accessSync(path, constants.X_OK);
-      return true;
-    } catch {
-      return false;
-    }
-  });
+let knownVersion: string | undefined;
+
+function versionOnPath(): string | undefined {
+  if (onPath === undefined) return undefined;
+  knownVersion ??= /v(1\.\d+)/.exec(execFileSync(onPath, ['version', '--client'], { encoding: 'utf8' }))?.[1];
+  return knownVersion;
 }
 
 /** A kubectl of this minor version (`1.27`), if there is one. */
-export const kubectlOf = (version: string): string | undefined => find(`kubectl.${version}`);
+export const kubectlOf = (version: string): string | undefined =>
+  named(version) ?? (versionOnPath() === version ? onPath : undefined);
 
-/** What `kubectl` means in tests: one of a known version before whatever the PATH has. */
-export const defaultKubectl: string | undefined = kubectlOf('1.32') ?? kubectlOf('1.33') ?? find('kubectl');
+/** Those of these versions that are installed. If none is, the version on PATH: one kubectl is enough to run every test. */
+export function kubectlVersions(...wanted: string[]): string[] {
+  const installed = wanted.filter((version) => kubectlOf(version) !== undefined);
+  const fallback = installed.length === 0 ? versionOnPath() : undefined;
+  return fallback === undefined ? installed : [fallback];
+}
+
+/** What `kubectl` means in tests: the version that skein serves, if it is installed. */
+export const defaultKubectl: string | undefined = named('1.32') ?? named('1.33') ?? onPath;
 
 export interface KubectlOptions extends RunOptions {
   /** Path of the program. */

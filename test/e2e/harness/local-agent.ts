@@ -10,6 +10,7 @@ import { networkInterfaces, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { Api, type Json } from './api.js';
 import { must, run, type Result } from './command.js';
+import { commandLine } from './program.js';
 import { eventually } from './wait.js';
 
 /** Where they all are: the machine's own address where it has one: endpoints must not be loopback addresses. */
@@ -21,10 +22,6 @@ export const ADDRESS =
 /** Options every agent gets: what differs from a machine of its own, and no waiting for the medium. */
 const FLAGS = ['--runtime', 'fake', '--proxy-mode', 'none', '--read-only-port', '0', '--fsync', 'false'];
 const READY_MS = 120_000;
-
-/** How Node.js runs a build's main module, or the source's. */
-const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
-const programOf = (main: string) => (main.endsWith('.ts') ? ['--import', SOURCES, main] : [main]);
 
 export class LocalAgent {
   private child: ChildProcess | undefined;
@@ -53,24 +50,26 @@ export class LocalAgent {
     return (await this.log.catch(() => '')).trimEnd().split('\n').slice(-count).join('\n');
   }
 
-  private args(main: string, flags: readonly string[]): string[] {
+  private command(main: string, flags: readonly string[]): [string, ...string[]] {
     const [api, p2p, kubelet] = this.ports.map(String) as [string, string, string];
     const ports = ['--api-port', api, '--p2p-port', p2p, '--kubelet-port', kubelet];
     const place = ['--name', this.name, '--data-dir', this.dataDir, '--address', ADDRESS];
-    return [...programOf(main), 'agent', ...place, ...ports, ...FLAGS, ...flags];
+    return commandLine(main, 'agent', ...place, ...ports, ...FLAGS, ...flags);
   }
 
   /** Starts the process of a build; does not wait until it is ready. */
   async start(main: string, ...flags: string[]): Promise<void> {
     const log = await open(`${this.dataDir}.log`, 'a');
-    this.child = spawn(process.execPath, this.args(main, flags), { stdio: ['ignore', log.fd, log.fd] });
+    const [program, ...args] = this.command(main, flags);
+    this.child = spawn(program, args, { stdio: ['ignore', log.fd, log.fd] });
     await log.close();
     raisePriority(this.child.pid);
   }
 
   /** Runs the agent to its end, which is expected soon. */
   runToEnd(main: string, ...flags: string[]): Promise<Result> {
-    return run(process.execPath, this.args(main, flags), { timeoutMs: READY_MS });
+    const [program, ...args] = this.command(main, flags);
+    return run(program, args, { timeoutMs: READY_MS });
   }
 
   async stop(): Promise<void> {
@@ -113,10 +112,9 @@ export class LocalAgent {
     return (this.api ??= await Api.open(kubeconfig, ADDRESS, this.ports[0]));
   }
 
-  skein(main: string, ...args: string[]): Promise<string> {
-    return must(process.execPath, [...programOf(main), ...args, '--data-dir', this.dataDir]).then((text) =>
-      text.trim(),
-    );
+  async skein(main: string, ...words: string[]): Promise<string> {
+    const [program, ...args] = commandLine(main, ...words, '--data-dir', this.dataDir);
+    return (await must(program, args)).trim();
   }
 }
 

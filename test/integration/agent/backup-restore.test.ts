@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { chmod, copyFile, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -12,10 +11,11 @@ import { REVISION_GAP } from '../../../src/store/backup/restored-store.js';
 import { run } from '../../e2e/harness/command.js';
 import { eventually } from '../../e2e/harness/wait.js';
 import { skein } from '../../unit/cli/terminal.js';
+import { defaultKubectl } from '../../e2e/harness/kubectl.js';
 
 const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
 const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
-const KUBECTL = '/usr/lib/google-cloud-sdk/bin/kubectl.1.33';
+const KUBECTL = defaultKubectl ?? 'kubectl';
 
 async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1');
@@ -90,7 +90,7 @@ describe('a cluster of one machine', function () {
     const again = await skein(['backup', '-o', backup, '--data-dir', dataDir]);
     assert.match(again.err, /^error: .* exists already: it is not overwritten\n$/);
     await copyFile(join(dataDir, 'admin.kubeconfig'), join(dir, 'old.kubeconfig'));
-    if (existsSync(KUBECTL)) assert.match(await asNobodySpecial(), /Forbidden/);
+    assert.match(await asNobodySpecial(), /Forbidden/);
     await apply('kept', 'after');
     await apply('late', 'gone');
     const running = await run(process.execPath, ['--import', 'tsx', MAIN, 'store', 'verify', '--data-dir', dataDir]);

@@ -23,14 +23,15 @@ import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import { ADMIN, ClusterCa } from '../../../src/security/ca/authority.js';
 import type { SpawnFront } from '../../../src/control/apiserver/front/front-thread.js';
 import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { kubectlOf, kubectlVersions } from '../../e2e/harness/kubectl.js';
 
-export const ALL_KUBECTLS = ['1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33'].map((version) => ({
-  version,
-  path: `/usr/lib/google-cloud-sdk/bin/kubectl.${version}`,
-}));
+const kubectls = (...versions: string[]) =>
+  kubectlVersions(...versions).map((version) => ({ version, path: kubectlOf(version) ?? '' }));
+
+export const ALL_KUBECTLS = kubectls('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33');
 
 /** The oldest and the newest. */
-export const KUBECTLS = ALL_KUBECTLS.filter(({ version }) => version === '1.27' || version === '1.33');
+export const KUBECTLS = kubectls('1.27', '1.33');
 
 export interface Result {
   readonly code: number;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { kubectlRuns, skipWithout } from './kubectl-runs.js';
 
-const { path } = KUBECTLS[1] ?? { path: '' };
+const { path } = KUBECTLS.at(-1) ?? { path: '' };
 
 const PLAIN = 'apiVersion: v1\nkind: Pod\nmetadata: {name: plain}\nspec: {containers: [{name: c, image: x}]}';
 const HOST = PLAIN.replace('plain', 'host').replace('spec: {', 'spec: {hostNetwork: true, ');

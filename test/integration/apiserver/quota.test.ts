@@ -18,7 +18,7 @@ const resources = () =>
     .all()
     .filter(({ verbs }) => verbs.includes('list') && verbs.includes('watch') && verbs.includes('delete'));
 
-const { path } = KUBECTLS[1] ?? { path: '' };
+const { path } = KUBECTLS.at(-1) ?? { path: '' };
 
 const pod = (name: string, requests: Record<string, string> = {}, more: object = {}, limits?: Record<string, string>) =>
   JSON.stringify({

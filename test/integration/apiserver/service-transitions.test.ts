@@ -4,7 +4,7 @@ import type { Service, ServiceSpec } from '../../../src/api/types/core-v1.js';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { skipWithout } from './kubectl-runs.js';
 
-const { path } = KUBECTLS[1] ?? { path: '' };
+const { path } = KUBECTLS.at(-1) ?? { path: '' };
 
 describe('changes of a Service over HTTP', function () {
   this.timeout(60_000);
