@@ -1,25 +1,40 @@
-// npm's `prepare`: makes the bundle for `npm pack`, for `npm publish` and for an installation from a Git repository.
+// npm's `prepare`: builds the bundle for `npm pack`, for `npm publish` and for an installation from a Git repository.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, realpathSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-const { npm_config_global: global, npm_config_global_prefix: prefix = '', npm_execpath: npm = 'npm' } = process.env;
+const {
+  npm_command: npmCommand,
+  npm_config_global: global,
+  npm_config_global_prefix: prefix = '',
+  npm_execpath: npm = 'npm',
+} = process.env;
 const hasPackages = () => existsSync(join(root, 'node_modules/esbuild'));
 
-// `npm install -g git+…` should install the packages of its clone, but hands `--global` on to the npm that does it, which then
-// links the clone into the place where the result is to go (npm/cli#6984). Both is put right here.
-if (global === 'true' && !hasPackages()) {
+// `npm install -g git+…` should install the packages of its clone, but passes `--global` on to the npm that does it, which then
+// links the clone into the place where the result is to go (npm/cli#6984).
+function removeLinkToClone() {
   const place = join(prefix, 'lib/node_modules/skein');
   if (existsSync(place) && realpathSync(place) === realpathSync(root)) {
     rmSync(place);
     mkdirSync(place);
   }
-  const args = ['ci', '--global=false', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'];
-  const command = npm.endsWith('.js') ? [process.execPath, npm] : [npm];
-  const { status } = spawnSync(command[0], [...command.slice(1), ...args], { cwd: root, stdio: 'inherit' });
+}
+
+/** The outer npm's options are inherited through the environment, and its standard output may be parsed (`npm pack --json`). */
+function installPackages() {
+  const overrides = ['--global=false', '--dry-run=false', '--include=dev'];
+  const [program, ...first] = npm.endsWith('.js') ? [process.execPath, npm] : [npm];
+  const args = [...first, 'ci', ...overrides, '--ignore-scripts', '--no-audit', '--no-fund'];
+  const { status } = spawnSync(program, args, { cwd: root, stdio: ['ignore', 2, 2] });
   if (status !== 0) process.exit(status ?? 1);
 }
-// `npm ci --omit=dev` in a checkout has nothing to build with, and nothing to build for.
+
+if (!hasPackages()) {
+  if (global === 'true') removeLinkToClone();
+  if (global === 'true' || npmCommand === 'pack' || npmCommand === 'publish') installPackages();
+}
+// `npm ci --omit=dev` in a checkout has nothing to build with, and needs no bundle.
 if (hasPackages()) await import('./bundle.mjs');
