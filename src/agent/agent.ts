@@ -45,15 +45,13 @@ import { StoreConditions } from '../cluster/store-damage.js';
 import { storeKeyFor } from '../security/identity/store-key.js';
 import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
+import type { RunOptions } from './run-options.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
  * it cannot start, or when its disk fails while it runs.
  */
-export async function runAgent(
-  config: AgentConfig,
-  { signal, onReady }: { readonly signal: AbortSignal; readonly onReady?: () => void },
-): Promise<void> {
+export async function runAgent(config: AgentConfig, { signal, onProgress, onReady }: RunOptions): Promise<void> {
   const log = createLogger({ level: config.logLevel, format: config.logFormat, nowMs: () => systemClock.nowMs() });
   const metrics = new PrometheusMetrics();
   metrics.collectProcess(systemClock);
@@ -68,14 +66,16 @@ export async function runAgent(
   const names = () => machineNames(config, address, { name: hostname(), searches: resolver.settings.searches });
   await preflight(config, listenHostOf(config, address));
   const enrolment = await enrol(base, config, names());
+  onProgress?.();
   const failure = new AbortController();
   const place = { address, names, kernelEvents };
   const { agent, replica } = await assemble(base, config, place, enrolment, (error) => failure.abort(error));
   // Also while it starts: some parts do that by asking the sequencer.
   const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => replica.windDown());
+  onProgress?.();
   await tracing?.start();
   try {
-    await agent.start();
+    await agent.start(onProgress);
   } catch (error) {
     failure.signal.throwIfAborted();
     throw plainStartError(error);
@@ -136,7 +136,7 @@ async function assemble(
   { address, names, kernelEvents }: Place,
   enrolment: Enrolment,
   onFailure: (error: unknown) => void,
-): Promise<{ readonly agent: Service; readonly replica: Replica }> {
+): Promise<{ readonly agent: ServiceGroup; readonly replica: Replica }> {
   const { identity } = enrolment;
   const registry = KindRegistry.load();
   const gate = new PeerAllowlist();

@@ -9,6 +9,7 @@ import { hasIdentity } from '../security/ca/has-identity.js';
 import { loadIdentity } from '../security/ca/identity-store.js';
 import { parseToken } from '../security/ca/token.js';
 import type { AgentConfig } from './config.js';
+import { DOCKER_SNAP_PROBLEM, isDockerSnap } from '../installation/docker-snap.js';
 
 export class PreflightError extends Error {
   readonly code = 'ERR_PREFLIGHT';
@@ -101,6 +102,9 @@ const listenBriefly = (port: number, host: string) =>
 async function checkDocker(dockerHost: string): Promise<void> {
   const problem = await pingDocker(dockerHost);
   if (problem !== undefined) throw new PreflightError(`no Docker Engine answers at ${dockerHost}: ${problem}`);
+  if (await isDockerSnap(dockerHost)) {
+    throw new PreflightError(`${DOCKER_SNAP_PROBLEM}: replace it (snap remove docker && apt install docker.io)`);
+  }
 }
 
 async function checkContainerd(path: string): Promise<void> {

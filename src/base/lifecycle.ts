@@ -25,7 +25,8 @@ export class ServiceGroup implements Service {
     private readonly log: Logger,
   ) {}
 
-  async start(): Promise<void> {
+  /** @param onProgress is called after each service has started. */
+  async start(onProgress?: () => void): Promise<void> {
     for (const service of this.services) {
       try {
         await service.start();
@@ -34,6 +35,7 @@ export class ServiceGroup implements Service {
         throw error;
       }
       this.started.push(service);
+      onProgress?.();
     }
   }
 

@@ -1,9 +1,11 @@
-/** What a machine needs to be a peer, and the command that gives it what it lacks. */
-import { statfs } from 'node:fs/promises';
+/** Preflight checks: what a machine needs to run an agent, and the command that installs what is missing. */
+import { readFile, statfs } from 'node:fs/promises';
 import { hostname, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
 import type { Command } from '../host/command.js';
+import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
+import { installCommand, onEnterpriseLinux, type Distribution } from './packages.js';
 
 export interface EngineFacts {
   /** `Docker Engine` */
@@ -12,9 +14,10 @@ export interface EngineFacts {
   readonly package: string;
   /** Why none answers; undefined when one does. */
   readonly problem: string | undefined;
+  readonly isSnap?: boolean;
 }
 
-export interface MachineFacts {
+export interface MachineFacts extends Distribution {
   readonly isRoot: boolean;
   readonly hostname: string;
   readonly memoryBytes: number;
@@ -26,8 +29,7 @@ export interface MachineFacts {
   readonly engine: EngineFacts | undefined;
   readonly hasSystemd: boolean;
   readonly hasNetwork: boolean;
-  /** `apt-get`, `dnf`, `zypper`, …, or undefined. */
-  readonly packageManager: string | undefined;
+  readonly hasMemoryCgroup: boolean;
   /** Firewalls of the distribution that are on. */
   readonly firewalls: readonly string[];
   readonly networkd: 'off' | 'on' | 'keeps our routes';
@@ -36,9 +38,9 @@ export interface MachineFacts {
 export interface Finding {
   readonly level: 'ok' | 'warning' | 'error';
   readonly text: string;
-  /** A command or a sentence that mends it. */
+  /** A command or a sentence that fixes it. */
   readonly remedy?: string;
-  /** Debian's names of packages that mend it. */
+  /** Debian's names of packages that fix it. */
   readonly packages?: readonly string[];
 }
 
@@ -51,8 +53,8 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
 };
 /** Without these an agent works, with less. */
 const USEFUL: Readonly<Record<string, { readonly package: string; readonly without: string }>> = {
-  conntrack: { package: 'conntrack', without: 'UDP flows to endpoints that are gone last until they time out' },
-  btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, copies or snapshots' },
+  conntrack: { package: 'conntrack', without: 'UDP flows to deleted endpoints last until they time out' },
+  btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, replicas or snapshots' },
 };
 
 const PORTS = 'TCP 6443, 7443 and 10250 and UDP 8472';
@@ -67,31 +69,25 @@ export function judge(facts: MachineFacts): Finding[] {
   const { engine } = facts;
 
   add(facts.isRoot, 'error', 'this user is root', 'this user is not root', { remedy: 'run it with sudo' });
-  add(
-    facts.hasSystemd,
-    'error',
-    'systemd runs the services here',
-    'systemd does not run here: nothing would start the agent',
-    {
-      remedy: 'start `skein agent` by the service manager you have',
-    },
-  );
+  add(facts.hasSystemd, 'error', 'systemd is running', 'systemd is not running, so nothing would start the agent', {
+    remedy: 'run `skein agent` from your service manager',
+  });
   if (engine) findings.push(...judgeForPods(facts, engine));
-  add(facts.hasNetwork, 'error', 'the machine has an address', 'the machine has no address but loopback', {
-    remedy: 'connect it to the network of the others',
+  add(facts.hasNetwork, 'error', 'the machine has an address', 'the machine has only a loopback address', {
+    remedy: 'connect it to the cluster network',
   });
   const name = facts.hostname.toLowerCase();
   add(
     /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/.test(name) && name !== 'localhost',
     'warning',
-    `the node will be called ${name}`,
-    `the host name "${facts.hostname}" is no good as a node's name`,
-    { remedy: 'give it one of its own: hostnamectl hostname NAME, or --name NAME' },
+    `the node name will be ${name}`,
+    `the host name "${facts.hostname}" is not a valid, unique node name`,
+    { remedy: 'set one: hostnamectl hostname NAME, or --name NAME' },
   );
   add(
     !engine || facts.memoryBytes >= GIB * 0.9,
     'warning',
-    'there is memory enough',
+    'there is enough memory',
     'there is less than 1 GiB of memory',
     {
       remedy: 'an agent takes about 150 MiB; pods need the rest',
@@ -100,10 +96,10 @@ export function judge(facts: MachineFacts): Finding[] {
   add(
     !engine || (facts.freeDiskBytes >= 2 * GIB && facts.freeDiskShare >= 0.1),
     'warning',
-    'there is room on the disk',
+    'there is enough disk space',
     'less than 2 GiB or 10 % of the disk is free',
     {
-      remedy: 'pods are not started on a node whose disk is nearly full: make room or name another --data-dir',
+      remedy: 'pods are not started on a node whose disk is nearly full: free some space or choose another --data-dir',
     },
   );
   for (const firewall of facts.firewalls) {
@@ -123,36 +119,48 @@ export function judge(facts: MachineFacts): Finding[] {
   return findings;
 }
 
-function judgeForPods({ missing, packageManager }: MachineFacts, engine: EngineFacts): Finding[] {
+function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
+  const { missing } = facts;
   const lacks = (level: Finding['level'], text: string, packages: readonly string[]): Finding => ({
     level,
     text,
-    remedy: installCommand(packageManager, packages),
+    remedy: installCommand(facts, packages),
     packages,
   });
   const lacking = missing.filter((name) => name in PROGRAMS);
   const packages = [...new Set(lacking.map((name) => PROGRAMS[name] ?? name))];
   return [
     lacking.length === 0
-      ? { level: 'ok', text: 'iptables, iproute2 and the like are here' }
+      ? { level: 'ok', text: 'the required programs are installed' }
       : lacks('error', `programs are missing: ${lacking.join(', ')}`, packages),
-    engine.problem === undefined
-      ? { level: 'ok', text: `a ${engine.name} answers` }
-      : lacks('error', `no ${engine.name} answers: ${engine.problem}`, [engine.package]),
+    judgeEngine(facts, engine),
+    facts.hasMemoryCgroup ? { level: 'ok', text: 'the memory cgroup is enabled' } : NO_MEMORY_CGROUP,
     ...Object.entries(USEFUL)
       .filter(([name]) => missing.includes(name))
       .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, [useful.package])),
   ];
 }
 
-export function installCommand(manager: string | undefined, packages: readonly string[]): string {
-  if (manager === 'apt-get') return `apt-get install -y ${packages.join(' ')}`;
-  const names = packages
-    .join(' ')
-    .replace('docker.io', 'docker')
-    .replace('iproute2', 'iproute')
-    .replace('procps', 'procps-ng');
-  return manager === undefined ? `install ${names}` : `${manager} install -y ${names}`;
+function judgeEngine(distribution: Distribution, engine: EngineFacts): Finding {
+  const packages = [engine.package];
+  const install = installCommand(distribution, packages);
+  // Without packages: --with-docker must not install a second engine beside the snap.
+  if (engine.isSnap) return { level: 'error', text: DOCKER_SNAP_PROBLEM, remedy: `snap remove docker && ${install}` };
+  if (engine.problem === undefined) return { level: 'ok', text: `${engine.name} is running` };
+  return { level: 'error', text: `no ${engine.name} answers: ${engine.problem}`, remedy: install, packages };
+}
+
+const NO_MEMORY_CGROUP: Finding = {
+  level: 'warning',
+  text: 'the memory cgroup is disabled: memory limits and `kubectl top` will not work',
+  remedy:
+    'add cgroup_enable=memory to the kernel command line and reboot (Raspberry Pi OS: at the end of the line in /boot/firmware/cmdline.txt)',
+};
+
+/** cgroup v2 lists its controllers in one file; v1 mounts a directory for each. */
+export async function hasMemoryCgroup(root = '/sys/fs/cgroup'): Promise<boolean> {
+  const controllers = await readFile(`${root}/cgroup.controllers`, 'utf8').catch(() => undefined);
+  return controllers?.split(/\s/).includes('memory') ?? existsSync(`${root}/memory/memory.limit_in_bytes`);
 }
 
 const inPath = (name: string, path: string) =>
@@ -197,6 +205,8 @@ export async function readMachine(
     hasSystemd: existsSync('/run/systemd/system'),
     hasNetwork,
     packageManager: ['apt-get', 'dnf', 'zypper', 'yum'].find((name) => inPath(name, path)),
+    isEnterpriseLinux: await onEnterpriseLinux(),
+    hasMemoryCgroup: await hasMemoryCgroup(),
     firewalls: [...(ufwOn ? ['ufw'] : []), ...(firewalld === true ? ['firewalld'] : [])],
     networkd: networkd === true ? 'on' : 'off',
   };

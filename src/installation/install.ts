@@ -59,8 +59,8 @@ export async function install(
   await command.run('systemctl', ['try-reload-or-restart', 'systemd-networkd.service']);
 }
 
-/** Starts the service, or starts it anew, and waits until the agent is ready. Throws with what the agent said last. */
-export async function startService(command: Command, timeoutMs = 240_000): Promise<void> {
+/** Restarts the service and waits until the agent is ready, or systemd gives up on it. Throws with the agent's last error. */
+export async function startService(command: Command, timeoutMs = 3_600_000): Promise<void> {
   const { code } = await command.run('systemctl', ['restart', UNIT_NAME], { timeoutMs });
   if (code === 0) return;
   const { stdout } = await command.run('journalctl', ['-u', UNIT_NAME, '-n', '40', '-o', 'cat', '--no-pager']);

@@ -21,3 +21,14 @@ export const UNIT = `/etc/systemd/system/${UNIT_NAME}`;
 export const COMMAND = '/usr/local/bin/skein';
 /** systemd-networkd takes away routes and rules that it did not make, unless told. */
 export const NETWORKD = '/etc/systemd/networkd.conf.d/skein.conf';
+
+/** What to type after `sudo`. Its PATH lacks the directory of {@link COMMAND} on RHEL, and wherever this process's PATH does. */
+export function commandForSudo(machine: {
+  readonly path: string;
+  readonly isEnterpriseLinux: boolean;
+  /** The Debian package, or npm with the system's prefix, has put one there. */
+  readonly hasCommandInUsrBin: boolean;
+}): string {
+  const isFound = machine.path.split(':').includes('/usr/local/bin') && !machine.isEnterpriseLinux;
+  return isFound || machine.hasCommandInUsrBin ? 'skein' : COMMAND;
+}

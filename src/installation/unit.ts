@@ -1,12 +1,13 @@
 /** The systemd unit. */
 import { ALLOCATOR } from '../host/frugal-memory.js';
+import { START_STEP_TIMEOUT_S } from '../host/systemd-notifier.js';
 import { START } from './layout.js';
 
 export const UNIT_TEXT = `[Unit]
 Description=skein, a peer of a Kubernetes-API cluster
 Wants=network-online.target
 After=network-online.target docker.service containerd.service time-sync.target
-# Tries for ever: a machine may come up long before its network.
+# Retries forever: a machine may come up long before its network.
 StartLimitIntervalSec=0
 
 [Service]
@@ -22,9 +23,10 @@ KillMode=process
 Delegate=yes
 Restart=always
 RestartSec=2
-# A configuration that makes no sense does not get better by itself.
+# Exit status 2 is an invalid configuration, which a restart does not fix.
 RestartPreventExitStatus=2
-TimeoutStartSec=180
+# For each step of a start: the agent extends it while it makes progress.
+TimeoutStartSec=${START_STEP_TIMEOUT_S}
 TimeoutStopSec=60
 LimitNOFILE=1048576
 LimitNPROC=infinity

@@ -28,6 +28,7 @@ import { createPeerNetwork } from '../../cluster/peer-network.js';
 import { PeerSearch } from '../../cluster/peer-search.js';
 import { replicaSettings } from '../replica-settings.js';
 import { enrolWitness } from './witness-identity.js';
+import type { RunOptions } from '../run-options.js';
 
 /** Nobody asks a witness for the past. */
 const FRUGAL = { historyEvents: 1, changesPerObject: 0, changesMegabytes: 0, logMegabytes: 1 } as const;
@@ -36,10 +37,7 @@ const REPLIES = 1_000;
 const LOG_FRAMES = 256;
 const DISK_BUFFER_BYTES = 512 * 1024;
 
-export async function runWitness(
-  config: AgentConfig,
-  { signal, onReady }: { readonly signal: AbortSignal; readonly onReady?: () => void },
-): Promise<void> {
+export async function runWitness(config: AgentConfig, { signal, onProgress, onReady }: RunOptions): Promise<void> {
   const log = createLogger({ level: config.logLevel, format: config.logFormat, nowMs: () => systemClock.nowMs() });
   const base: ComponentBase = { clock: systemClock, random: systemRandom, log, metrics: noMetrics };
   await makeDirectories(config.dataDir, 0o700);
@@ -79,7 +77,7 @@ export async function runWitness(
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, removed);
   const group = new ServiceGroup('witness', [address, ...mesh.services, replica, search, gatekeeper], log);
   const forget = address.onChange(() => mesh.announce());
-  await group.start();
+  await group.start(onProgress);
   log.info('ready', { witness: enrolment.identity.nodeName, cluster: enrolment.identity.clusterId });
   onReady?.();
   try {

@@ -1,5 +1,4 @@
 /** `skein agent`: every setting of the agent's schema is a flag, an environment variable and a key of the file. */
-import { spawn } from 'node:child_process';
 import { Option, type Command } from 'commander';
 import { settingGroups } from '../../agent/config-groups.js';
 import { runsPods, agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
@@ -10,6 +9,8 @@ import { keepCompiledCode } from '../../host/compiled-code.js';
 import { compileLess, keepAllocatorToItself, restartFrugal, saveMemory } from '../../host/frugal-memory.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
+import { systemCommand } from '../../host/command.js';
+import { SystemdNotifier } from '../../host/systemd-notifier.js';
 
 /** What stands for the value in help texts, where the type does not say it. */
 const PLACEHOLDERS: Readonly<Record<string, string>> = {
@@ -112,9 +113,12 @@ async function runUntilStopped(
   } else compileWhatIsBusy(systemClock);
   keepAllocatorToItself();
   keepCompiledCode(config.dataDir);
+  const systemd = new SystemdNotifier({ clock: systemClock, command: systemCommand }, context.env['NOTIFY_SOCKET']);
+  systemd.progress();
   const runAgent = config.witness
     ? (await import('../../agent/witness/witness.js')).runWitness
     : (await import('../../agent/agent.js')).runAgent;
+  systemd.progress();
   const stop = new AbortController();
   const onSignal = (name: NodeJS.Signals) => {
     // The second signal means now.
@@ -124,7 +128,11 @@ async function runUntilStopped(
   process.on('SIGINT', onSignal);
   process.on('SIGTERM', onSignal);
   try {
-    await runAgent(config, { signal: stop.signal, onReady: () => tellSystemd(context) });
+    await runAgent(config, {
+      signal: stop.signal,
+      onProgress: () => systemd.progress(),
+      onReady: () => systemd.ready(),
+    });
   } catch (error) {
     // The agent says anticipated faults in one line; SKEIN_DEBUG shows where it came from.
     const text = error instanceof Error ? error.message : String(error);
@@ -133,12 +141,6 @@ async function runUntilStopped(
     process.off('SIGINT', onSignal);
     process.off('SIGTERM', onSignal);
   }
-}
-
-/** Under a unit of `Type=notify`. Node.js has no datagrams over Unix sockets; systemd's own program has. */
-function tellSystemd({ env }: CliContext): void {
-  if (!env['NOTIFY_SOCKET']) return;
-  spawn('systemd-notify', ['--ready'], { stdio: 'ignore' }).on('error', () => undefined);
 }
 
 /** A token on the command line is a secret that everybody on the machine could read by `ps`. */

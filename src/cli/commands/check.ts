@@ -7,6 +7,7 @@ import { judge, readMachine, type EngineFacts, type Finding } from '../../instal
 import { hasNetwork } from '../../installation/observe.js';
 import type { CliContext } from '../context.js';
 import { SilentExit } from '../failure.js';
+import { isDockerSnap } from '../../installation/docker-snap.js';
 
 interface Flags {
   readonly dataDir?: string;
@@ -41,7 +42,12 @@ export async function examine(settings: Flags, { env }: CliContext): Promise<Fin
 async function engineOf(config: AgentConfig): Promise<EngineFacts> {
   return config.runtime === 'containerd'
     ? { name: 'containerd', package: 'containerd', problem: await pingContainerd(config.containerdAddress) }
-    : { name: 'Docker Engine', package: 'docker.io', problem: await pingDocker(config.dockerHost) };
+    : {
+        name: 'Docker Engine',
+        package: 'docker.io',
+        problem: await pingDocker(config.dockerHost),
+        isSnap: await isDockerSnap(config.dockerHost),
+      };
 }
 
 const MARKS = { ok: 'ok     ', warning: 'warning', error: 'ERROR  ' } as const;

@@ -9,7 +9,7 @@ import { systemCommand, runOrThrow } from '../../host/command.js';
 import type { Finding } from '../../installation/checks.js';
 import { listImages, loadImages } from '../../installation/containers.js';
 import { install, startService } from '../../installation/install.js';
-import { COMMAND, JOIN_TOKEN } from '../../installation/layout.js';
+import { COMMAND, commandForSudo, JOIN_TOKEN } from '../../installation/layout.js';
 import { lookBefore, readBefore } from '../../installation/observe.js';
 import { buildOf, OWN_ROOT } from '../../installation/program.js';
 import type { CliContext } from '../context.js';
@@ -18,6 +18,7 @@ import { progress, requireRoot } from '../service.js';
 import { readSettings } from '../settings-file.js';
 import { addSettings } from './agent.js';
 import { examine, report } from './check.js';
+import { onEnterpriseLinux } from '../../installation/packages.js';
 
 interface Flags extends Record<string, unknown> {
   readonly withDocker?: boolean;
@@ -68,7 +69,7 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
     await startService(systemCommand);
   } catch (cause) {
     throw new CliError(
-      `${(cause as Error).message}. Mend it and run \`skein install\` again, or \`skein uninstall\``,
+      `${(cause as Error).message}. Fix that and run \`skein install\` again, or \`skein uninstall\``,
       1,
       { cause },
     );
@@ -77,13 +78,17 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
     return void context.stdout.write(
       'This machine is a witness of the cluster. It starts with each boot; `skein status` on any other shows it.\n',
     );
-  context.stdout
-    .write(`This machine is a peer${joinToken === undefined ? '' : ' of the cluster'}. It starts with each boot.
+  const skein = commandForSudo({
+    path: context.env['PATH'] ?? '',
+    isEnterpriseLinux: await onEnterpriseLinux(),
+    hasCommandInUsrBin: existsSync('/usr/bin/skein'),
+  });
+  context.stdout.write(`This machine is a peer of the cluster. The agent starts at every boot.
 
-  sudo skein status                             peers, and what to worry about
-  sudo skein get nodes                          or kubectl, with: sudo skein kubeconfig -o ~/.kube/config
-  sudo skein token create                       then, on the next machine: sudo skein install --join TOKEN
-  sudo skein uninstall                          take it all away again
+  sudo ${skein} status          show peers and warnings
+  sudo ${skein} get nodes       for kubectl: sudo ${skein} kubeconfig -o ~/.kube/config
+  sudo ${skein} token create    then, on the next machine: sudo ${skein} install --join TOKEN
+  sudo ${skein} uninstall       remove skein from this machine
 `);
 }
 
@@ -94,13 +99,13 @@ async function makeFit(place: AgentConfig, withDocker: boolean, context: CliCont
   if (withDocker) {
     await bring(findings, 'error', say);
     // An agent works without these, also where they cannot be had.
-    await bring(findings, 'warning', say).catch((error: Error) => say(`going on without them: ${error.message}`));
+    await bring(findings, 'warning', say).catch((error: Error) => say(`continuing without them: ${error.message}`));
     findings = await examine(place, context);
   }
   const problems = findings.filter(({ level }) => level !== 'ok');
   if (problems.length > 0) context.stderr.write(report(problems));
   if (problems.some(({ level }) => level === 'error')) {
-    throw new CliError('this machine cannot be a peer yet: see above; --with-docker installs what is missing');
+    throw new CliError('preflight checks failed: see above; --with-docker installs missing packages');
   }
 }
 
@@ -111,7 +116,7 @@ async function bring(all: readonly Finding[], level: Finding['level'], say: (tex
   if (!findings.some(({ remedy }) => remedy?.startsWith('apt-get'))) {
     if (level !== 'error') return;
     throw new CliError(
-      '--with-docker knows Debian and Ubuntu only: install Docker Engine by its own manual, then run this again',
+      '--with-docker supports only Debian and Ubuntu: `skein check` prints the commands for this machine',
     );
   }
   say(`installing ${packages.join(', ')}`);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -55,6 +56,20 @@ describe('what an agent looks at before it starts', () => {
       /no Docker Engine answers at .*none\.sock: there is no such socket; install it/,
     );
     await check({ dockerHost, runtime: 'process' });
+  });
+
+  it('refuses a Docker Engine that is a snap', async () => {
+    let root = '/var/snap/docker/common/var-lib-docker';
+    const engine = createHttpServer((_request, response) => response.end(JSON.stringify({ DockerRootDir: root })));
+    const socket = join(dir, 'snap.sock');
+    await new Promise<void>((resolve) => void engine.listen(socket, resolve));
+    try {
+      await assert.rejects(check({ dockerHost: `unix://${socket}` }), /installed as a snap.*snap remove docker/);
+      root = '/var/lib/docker';
+      await check({ dockerHost: `unix://${socket}` });
+    } finally {
+      engine.close();
+    }
   });
 
   it('takes what Docker itself takes, and a token from a file', async () => {

@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict';
-import { judge, type MachineFacts } from '../../../src/installation/checks.js';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { hasMemoryCgroup, judge, type MachineFacts } from '../../../src/installation/checks.js';
+import { commandForSudo } from '../../../src/installation/layout.js';
+import { isEnterpriseLinux } from '../../../src/installation/packages.js';
 
 describe('what a machine lacks', () => {
   const bare: MachineFacts = {
@@ -13,6 +18,8 @@ describe('what a machine lacks', () => {
     hasSystemd: true,
     hasNetwork: true,
     packageManager: 'apt-get',
+    isEnterpriseLinux: false,
+    hasMemoryCgroup: true,
     firewalls: [],
     networkd: 'off',
   };
@@ -35,5 +42,72 @@ describe('what a machine lacks', () => {
       problems({ ...bare, engine: undefined, firewalls: ['ufw'] }).map(({ text }) => text),
       ['ufw is on: the other machines must reach TCP 7443 here'],
     );
+  });
+
+  const fit: MachineFacts = {
+    ...bare,
+    memoryBytes: 2 ** 32,
+    missing: [],
+    engine: { name: 'Docker Engine', package: 'docker.io', problem: undefined },
+  };
+
+  it('is the memory cgroup on Raspberry Pi OS', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'skein-cgroup-'));
+    try {
+      assert.equal(await hasMemoryCgroup(root), false, 'cgroup v1 without the controller');
+      await writeFile(join(root, 'cgroup.controllers'), 'cpuset cpu io pids\n');
+      assert.equal(await hasMemoryCgroup(root), false);
+      await writeFile(join(root, 'cgroup.controllers'), 'cpuset cpu io memory\n');
+      assert.equal(await hasMemoryCgroup(root), true);
+    } finally {
+      await rm(root, { recursive: true });
+    }
+    assert.deepEqual(problems(fit), []);
+    assert.match(problems({ ...fit, hasMemoryCgroup: false })[0]?.remedy ?? '', /cgroup_enable=memory.*cmdline\.txt/);
+  });
+
+  it('is another Docker Engine where that is a snap, but none is installed beside it', () => {
+    const engine = { name: 'Docker Engine', package: 'docker.io', problem: undefined, isSnap: true };
+    assert.deepEqual(
+      problems({ ...fit, engine }).map(({ level, remedy, packages }) => [level, remedy, packages]),
+      [['error', 'snap remove docker && apt-get install -y docker.io', undefined]],
+    );
+  });
+
+  it("comes from Docker's repository on RHEL, and from the distribution elsewhere", () => {
+    const remedies = (packageManager: string, osRelease: string) =>
+      problems({
+        ...fit,
+        engine: bare.engine,
+        missing: ['ip', 'conntrack'],
+        packageManager,
+        isEnterpriseLinux: isEnterpriseLinux(osRelease),
+      })
+        .map(({ remedy }) => remedy)
+        .join('; ');
+    for (const osRelease of ['ID="rhel"\nID_LIKE="fedora"', 'ID="rocky"\nID_LIKE="rhel centos fedora"']) {
+      assert.match(
+        remedies('dnf', osRelease),
+        /docker-ce\.repo && dnf install -y docker-ce && systemctl enable --now docker;/,
+      );
+    }
+    for (const osRelease of ['ID=fedora', 'ID="amzn"\nID_LIKE="centos rhel fedora"']) {
+      assert.equal(
+        remedies('dnf', osRelease),
+        'dnf install -y iproute; dnf install -y docker; dnf install -y conntrack-tools',
+      );
+    }
+    assert.match(remedies('zypper', 'ID="opensuse-leap"'), /^zypper install -y iproute2;/);
+  });
+});
+
+describe('the command that is shown after an installation', () => {
+  const debian = { path: '/usr/local/bin:/usr/bin', isEnterpriseLinux: false, hasCommandInUsrBin: false };
+
+  it('has its full path where sudo would not find it', () => {
+    assert.equal(commandForSudo(debian), 'skein');
+    assert.equal(commandForSudo({ ...debian, path: '/sbin:/bin:/usr/sbin:/usr/bin' }), '/usr/local/bin/skein');
+    assert.equal(commandForSudo({ ...debian, isEnterpriseLinux: true }), '/usr/local/bin/skein');
+    assert.equal(commandForSudo({ ...debian, isEnterpriseLinux: true, hasCommandInUsrBin: true }), 'skein');
   });
 });
