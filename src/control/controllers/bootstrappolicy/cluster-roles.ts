@@ -80,6 +80,21 @@ const AGGREGATE_TO_VIEW: Rules = [
   rule(READ, NETWORK, 'networkpolicies ingresses ingresses/status'),
 ];
 
+const GATEWAY = 'gateway.networking.k8s.io';
+const ROUTES = 'httproutes grpcroutes tlsroutes referencegrants';
+const SNAPSHOT = 'snapshot.storage.k8s.io';
+
+/**
+ * What is an add-on elsewhere and built in here. Add-ons bring such roles along; these are separate for the same reason, so that the
+ * `system:aggregate-to-*` roles stay equal to upstream's.
+ */
+const BUILT_IN_VIEW: Rules = [
+  rule(READ, 'metrics.k8s.io', 'pods nodes'),
+  rule(READ, GATEWAY, `gatewayclasses gateways ${ROUTES}`),
+  rule(READ, SNAPSHOT, 'volumesnapshots'),
+];
+const BUILT_IN_EDIT: Rules = [rule(WRITE, GATEWAY, `gateways ${ROUTES}`), rule(WRITE, SNAPSHOT, 'volumesnapshots')];
+
 const SCHEDULER: Rules = [
   EVENTS,
   ...leaderElection('kube-scheduler'),
@@ -198,6 +213,8 @@ const RULES: Readonly<Record<string, Rules>> = {
   ],
   'system:aggregate-to-edit': AGGREGATE_TO_EDIT,
   'system:aggregate-to-view': AGGREGATE_TO_VIEW,
+  'system:skein:aggregate-to-edit': BUILT_IN_EDIT,
+  'system:skein:aggregate-to-view': BUILT_IN_VIEW,
 };
 
 const aggregateLabel = (to: string) => ({ [`${RBAC_GROUP}/aggregate-to-${to}`]: 'true' });
@@ -207,6 +224,8 @@ const LABELS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'system:aggregate-to-admin': aggregateLabel('admin'),
   'system:aggregate-to-edit': aggregateLabel('edit'),
   'system:aggregate-to-view': aggregateLabel('view'),
+  'system:skein:aggregate-to-edit': aggregateLabel('edit'),
+  'system:skein:aggregate-to-view': aggregateLabel('view'),
   edit: aggregateLabel('admin'),
   view: aggregateLabel('edit'),
 };

@@ -80,7 +80,31 @@ describe('the default policy', () => {
       new Set(admin.rules?.filter(({ resources }) => resources?.includes(resource)).flatMap((rule) => rule.verbs));
     assert.ok(verbs('rolebindings').has('create'));
     assert.ok(verbs('pods').has('delete') && verbs('pods').has('watch'));
-    assert.equal(verbs('nodes').size, 0);
+    assert.ok(
+      !admin.rules?.some(({ apiGroups, resources }) => apiGroups?.includes('') && resources?.includes('nodes')),
+    );
+    await h.stop();
+  });
+
+  it('adds the built-in add-on kinds to view and edit of a cluster that was made without them', async () => {
+    const h = harness();
+    const earlier = DEFAULT_POLICY.clusterRoles.filter(({ metadata }) => !metadata.name?.startsWith('system:skein:'));
+    for (const one of earlier) await h.client.create(CLUSTERROLES, structuredClone(one));
+    await h.run(bootstrapPolicyController(h), clusterRoleAggregationController(h));
+    await h.clock.advance(100);
+    const may = async (name: string, verb: string, group: string, resource: string) =>
+      (await h.client.get<ClusterRole>(CLUSTERROLES, '', name)).rules?.some(
+        (rule) => rule.verbs.includes(verb) && rule.apiGroups?.includes(group) && rule.resources?.includes(resource),
+      );
+    const [gateway, snapshot] = ['gateway.networking.k8s.io', 'snapshot.storage.k8s.io'];
+    for (const name of ['view', 'edit', 'admin']) {
+      assert.ok(await may(name, 'list', 'metrics.k8s.io', 'pods'), name);
+      assert.ok(await may(name, 'list', gateway, 'httproutes'), name);
+      assert.equal(await may(name, 'create', gateway, 'httproutes'), name !== 'view');
+      assert.equal(await may(name, 'create', snapshot, 'volumesnapshots'), name !== 'view');
+      assert.equal(await may(name, 'create', gateway, 'gatewayclasses'), false);
+      assert.equal(await may(name, 'create', snapshot, 'volumesnapshotcontents'), false);
+    }
     await h.stop();
   });
 });
