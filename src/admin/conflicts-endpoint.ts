@@ -1,23 +1,28 @@
 /**
  * `GET /skein/v1/conflicts`: what merges overrode, with both values. With the path of an object or of a resource behind it, that
- * of those objects; `namespace=` and `since=` narrow it down. Whoever may get (or list) the objects may ask for theirs; all of
+ * of those objects; `namespace=`, `since=` and `fieldSelector=metadata.name=` narrow it down. Whoever may get (or list) the objects may ask for theirs; all of
  * it, which may show Secrets, takes the right to the path itself.
  */
 import { badRequest, notFoundPath } from '../api/errors.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { rfc3339 } from '../base/clock.js';
-import { parseResourcePath, type ResourcePath } from '../control/apiserver/http/request-info.js';
+import { requirementsOf, selectedName, type Target } from '../control/apiserver/http/access.js';
+import { parseResourcePath } from '../control/apiserver/http/request-info.js';
 import type { ConflictValue } from '../store/crdt/conflicts.js';
 import { parseKey } from '../store/object-store.js';
 import type { MergeConflict } from '../store/replication/conflict-log.js';
+import type { NamespaceStart } from './namespace-start.js';
 
 export const CONFLICTS_PATH = '/skein/v1/conflicts';
 
 /** The objects whose conflicts a path asks for; undefined when it asks for all, or for something else. */
-export function conflictsTarget(pathname: string): ResourcePath | undefined {
+export function conflictsTarget({ pathname, searchParams }: URL): Target | undefined {
   if (!pathname.startsWith(`${CONFLICTS_PATH}/`)) return undefined;
   const path = parseResourcePath(pathname.slice(CONFLICTS_PATH.length));
-  return path && path.subresource === '' ? path : undefined;
+  if (!path || path.subresource !== '') return undefined;
+  if (path.name !== '') return { path, verb: 'get' };
+  const name = selectedName(requirementsOf(searchParams.get('fieldSelector') ?? '') ?? []);
+  return { path: { ...path, name }, verb: 'list' };
 }
 
 export interface ConflictsDeps {
@@ -29,8 +34,9 @@ export interface ConflictsDeps {
 }
 
 /** The answer's body, the newest first. */
-export async function answerConflicts(deps: ConflictsDeps, { pathname, searchParams }: URL): Promise<unknown> {
-  const path = conflictsTarget(pathname);
+export async function answerConflicts(deps: ConflictsDeps, url: URL, start?: NamespaceStart): Promise<unknown> {
+  const { pathname, searchParams } = url;
+  const path = conflictsTarget(url)?.path;
   if (!path && pathname !== CONFLICTS_PATH) throw notFoundPath();
   const since = searchParams.get('since');
   const sinceMs = since === null ? 0 : Date.parse(since);
@@ -41,6 +47,7 @@ export async function answerConflicts(deps: ConflictsDeps, { pathname, searchPar
   const items = deps.conflicts().flatMap((one) => {
     const key = parseKey(one.object);
     if (one.mergedAtMs < sinceMs || (namespace !== '' && key.namespace !== namespace)) return [];
+    if (start && one.mergedAtMs < start.atMs) return [];
     if (path && (path.group !== key.group || path.resource !== key.resource)) return [];
     if (path && path.name !== '' && path.name !== key.name) return [];
     return [{ ...key, kind: kinds.get(`${key.group}/${key.resource}`)?.kind ?? '', ...shown(one) }];

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ApiError, methodNotAllowed, notFoundPath } from '../api/errors.js';
+import { ApiError, notFoundPath } from '../api/errors.js';
 import type { ApiRequest, ApiResponse } from '../control/apiserver/http/exchange.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import { attributesOf } from '../cluster/liveness.js';
@@ -77,7 +77,7 @@ export class Dashboard {
    * Lets the dashboard of another peer use this one's API, as it does when its own is gone. Its requests carry their token
    * themselves, so nothing that the browser holds for this peer is lent. True: the browser only asked, and has been answered.
    */
-  admitPage({ method, headers }: ApiRequest, response: ApiResponse): boolean {
+  allowPeerOrigin({ method, headers }: ApiRequest, response: ApiResponse): boolean {
     const { origin } = headers;
     if (origin === undefined || !this.deps.peers().some(({ url }) => url === origin)) return false;
     response.setHeader('Access-Control-Allow-Origin', origin);
@@ -88,18 +88,10 @@ export class Dashboard {
     return true;
   }
 
-  /** False when the path is none of the dashboard's. */
-  async answer(request: ApiRequest, response: ApiResponse, pathname: string): Promise<boolean> {
-    if (pathname === '/ui') {
-      response.writeHead(308, { Location: DASHBOARD_PATH }).end('');
-      return true;
-    }
-    if (!pathname.startsWith(DASHBOARD_PATH)) return false;
-    if (request.method !== 'GET' && request.method !== 'HEAD') throw methodNotAllowed();
-    const name = pathname.slice(DASHBOARD_PATH.length);
+  /** Answers for the path `/ui/NAME`. */
+  async answer(request: ApiRequest, response: ApiResponse, name: string): Promise<void> {
     if (name === 'peers') this.answerPeers(response);
     else await this.answerFile(request, response, name === '' ? 'index.html' : name);
-    return true;
   }
 
   private answerPeers(response: ApiResponse): void {
@@ -141,7 +133,7 @@ export class Dashboard {
         return await readFile(join(folder, name));
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
-        if (code !== 'ENOENT' && code !== 'ENOTDIR') throw error;
+        if (code !== 'ENOENT' && code !== 'ENOTDIR' && code !== 'ENAMETOOLONG') throw error;
       }
     }
     return undefined;

@@ -7,10 +7,12 @@ import { badRequest, expired, notFound, notFoundPath } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { rfc3339 } from '../base/clock.js';
-import { parseResourcePath, type ResourcePath } from '../control/apiserver/http/request-info.js';
+import type { Target } from '../control/apiserver/http/access.js';
+import { parseResourcePath } from '../control/apiserver/http/request-info.js';
 import { fieldChanges, pathText, type FieldChange, type ObjectChange } from '../store/object-change.js';
 import { HistoryGone, type Moment, type ObjectPast } from '../store/object-history.js';
 import type { ObjectKey } from '../store/object-store.js';
+import { pastSince, type NamespaceStart } from './namespace-start.js';
 
 export const HISTORY_PREFIX = '/skein/v1/history/';
 
@@ -32,10 +34,10 @@ const shownChange = ({ revision, atMs, kind, by, fields }: ObjectChange) => ({
 });
 
 /** The object whose history a path asks for; undefined when it asks for something else. */
-export function historyTarget(pathname: string): ResourcePath | undefined {
+export function historyTarget({ pathname }: URL): Target | undefined {
   if (!pathname.startsWith(HISTORY_PREFIX)) return undefined;
   const path = parseResourcePath(pathname.slice(HISTORY_PREFIX.length - 1));
-  return path && path.name !== '' && path.subresource === '' ? path : undefined;
+  return path && path.name !== '' && path.subresource === '' ? { path, verb: 'get' } : undefined;
 }
 
 export interface HistoryDeps {
@@ -46,13 +48,15 @@ export interface HistoryDeps {
 }
 
 /** The answer's body. Throws the errors of the API: 404 without such an object then, 410 where the history does not reach. */
-export async function answerHistory(deps: HistoryDeps, { pathname, searchParams }: URL): Promise<unknown> {
-  const path = historyTarget(pathname);
+export async function answerHistory(deps: HistoryDeps, url: URL, start?: NamespaceStart): Promise<unknown> {
+  const { searchParams } = url;
+  const path = historyTarget(url)?.path;
   const info = path && deps.registry.find(path.group, path.version, path.resource);
   if (!path || !info) throw notFoundPath();
   await deps.fresh();
   const { group, resource, namespace, name } = path;
-  const past = deps.past({ group, resource, namespace, name });
+  const whole = deps.past({ group, resource, namespace, name });
+  const past = start ? pastSince(whole, start) : whole;
   if (!past.reach) throw notFound(info, name);
   const shown = (object: KubeObject) => ({
     apiVersion: group ? `${group}/${path.version}` : path.version,

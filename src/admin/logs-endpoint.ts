@@ -14,7 +14,8 @@ import { ApiError, badRequest } from '../api/errors.js';
 import { parseLabelSelector } from '../api/selectors/label.js';
 import type { Node } from '../api/types/core-v1.js';
 import { bodyOf, type ApiResponse } from '../control/apiserver/http/exchange.js';
-import type { ResourcePath } from '../control/apiserver/http/request-info.js';
+import type { Target } from '../control/apiserver/http/access.js';
+import type { NamespaceStart } from './namespace-start.js';
 import { isReady } from '../api/readiness.js';
 
 export const LOGS_PATH = '/skein/v1/logs';
@@ -39,10 +40,10 @@ interface Line {
   readonly whole: string;
 }
 
-export function logsTarget({ pathname, searchParams }: URL): ResourcePath | undefined {
-  if (pathname !== LOGS_PATH) return undefined;
+export function logsTarget({ searchParams }: URL): Target {
   const namespace = searchParams.get('namespace') ?? '';
-  return { group: '', version: 'v1', resource: 'pods', subresource: 'log', namespace, name: '', rest: '' };
+  const path = { group: '', version: 'v1', resource: 'pods', subresource: 'log', namespace, name: '', rest: '' };
+  return { path, verb: 'get' };
 }
 
 /** One node's lines: first those that there are, then, when followed, those to come. */
@@ -86,7 +87,16 @@ const missing = (node: string, error: unknown, time: string): Line => {
   return { time, whole: `${time} !${node} ${errorText(error).replaceAll('\n', ' ')}` };
 };
 
-export async function sendMergedLogs(deps: LogsDeps, { searchParams }: URL, response: ApiResponse): Promise<void> {
+export async function sendMergedLogs(
+  deps: LogsDeps,
+  url: URL,
+  response: ApiResponse,
+  start?: NamespaceStart,
+): Promise<void> {
+  const searchParams = new URLSearchParams(url.searchParams);
+  if (start && !(Date.parse(searchParams.get('sinceTime') ?? '') >= start.atMs)) {
+    searchParams.set('sinceTime', new Date(start.atMs).toISOString());
+  }
   const tail = tailOf(searchParams);
   const follow = searchParams.get('follow') === 'true';
   // A selector that is none is refused here, not once by each node.

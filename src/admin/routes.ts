@@ -1,25 +1,30 @@
-/** skein's own paths on the API's port: joining (open, guarded by the token), status, tokens, images, histories of objects. */
+/** The table of skein's own routes on the API port. Each declares its authorization, body limit and deadline. */
 import type { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { rfc3339 } from '../base/clock.js';
-import { badRequest, methodNotAllowed, notFoundPath, tooLarge } from '../api/errors.js';
-import { connectionOf, type ApiRequest, type ApiResponse } from '../control/apiserver/http/exchange.js';
-import type { PathExtension } from '../control/apiserver/http/server.js';
+import { badRequest, notFoundPath } from '../api/errors.js';
+import type { Target } from '../control/apiserver/http/access.js';
+import { connectionOf } from '../control/apiserver/http/exchange.js';
+import { sendBytes, sendJson } from '../control/apiserver/http/response.js';
+import type { PathExtension, Route, RouteCall } from '../control/apiserver/http/routes.js';
 import type { Sessions } from '../security/authn/sessions.js';
+import { CA_PATH, JOIN_PATH, MAX_JOIN_BODY_BYTES, WITNESS_PATH } from '../security/ca/join-protocol.js';
 import type { JoinAnswer } from '../security/ca/join-server.js';
 import { sendBackup, type BackupDeps } from './backup-endpoint.js';
+import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
 import { answerConflicts, CONFLICTS_PATH, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
+import { DASHBOARD_PATH, type Dashboard } from './dashboard.js';
 import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from './history-endpoint.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
-import type { Upgrades } from './upgrades.js';
-import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
-import type { Dashboard } from './dashboard.js';
-import { CA_PATH, JOIN_PATH, MAX_JOIN_BODY_BYTES, WITNESS_PATH } from '../security/ca/join-protocol.js';
+import { namespaceStart } from './namespace-start.js';
+import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
 
 const ROOT = '/skein/v1/';
-const SESSIONS_PATH = `${ROOT}sessions`;
+const [KIB, GIB] = [2 ** 10, 2 ** 30];
+const [SECOND, MINUTE, HOUR] = [1000, 60_000, 3_600_000];
+const MAX_TTL_SECONDS = 365 * 24 * 3600;
+
 /** Whoever may ask who they are may have a token that says it. */
-const WHO_AM_I = {
+const WHO_AM_I: Target = {
   verb: 'create',
   path: {
     group: 'authentication.k8s.io',
@@ -30,11 +35,9 @@ const WHO_AM_I = {
     subresource: '',
     rest: '',
   },
-} as const;
-const MAX_TOKEN_BODY_BYTES = 64 * 1024;
-const MAX_CHAOS_BODY_BYTES = 4 * 1024;
+};
 
-export interface SkeinEndpointsDeps {
+export interface AdminDeps {
   readonly caPem: string;
   join(body: Uint8Array, witness: boolean): Promise<JoinAnswer>;
   status(): unknown;
@@ -43,7 +46,7 @@ export interface SkeinEndpointsDeps {
     list(): Promise<readonly { readonly id: string; readonly expires: string }[]>;
     revoke(id: string): Promise<boolean>;
   };
-  /** Strikes a peer off the register; throws what the API answers. */
+  /** Removes a peer from the cluster; throws an `ApiError`. */
   removePeer(name: string, force: boolean): Promise<unknown>;
   /** Loads an image archive and returns the tags it brought. */
   importImage(archive: Readable): Promise<readonly string[]>;
@@ -59,130 +62,189 @@ export interface SkeinEndpointsDeps {
   readonly sessions: Pick<Sessions, 'issue'>;
 }
 
-export function createSkeinEndpoints(deps: SkeinEndpointsDeps): PathExtension {
-  return {
-    async handleOpen(request, response, { pathname }) {
-      if (deps.dashboard.admitPage(request, response)) return true;
-      if (await deps.dashboard.answer(request, response, pathname)) return true;
-      if (pathname === CA_PATH && request.method === 'GET') {
-        response.writeHead(200, { 'Content-Type': 'application/x-pem-file' }).end(deps.caPem);
-        return true;
-      }
-      if ((pathname === JOIN_PATH || pathname === WITNESS_PATH) && request.method === 'POST') {
-        const witness = pathname === WITNESS_PATH;
-        const { status, body } = await deps.join(await readBody(request, MAX_JOIN_BODY_BYTES), witness);
-        response.writeHead(status, { 'Content-Type': 'application/json' }).end(body);
-        return true;
-      }
-      return false;
+export const createAdminApi = (deps: AdminDeps): PathExtension => ({
+  root: ROOT,
+  routes: [...anonymousRoutes(deps), ...userRoutes(deps), ...clusterRoutes(deps), ...transferRoutes(deps)],
+  preflight: (request, response) => deps.dashboard.allowPeerOrigin(request, response),
+});
+
+/** A handler whose result is the JSON body of the response. */
+const json =
+  (answer: (call: RouteCall) => unknown, code = 200) =>
+  async (call: RouteCall) =>
+    sendJson(call.request, call.response, code, await answer(call));
+
+/** Joining is guarded by the token in its body. */
+function anonymousRoutes(deps: AdminDeps): Route[] {
+  const join = (path: string): Route => ({
+    methods: ['POST'],
+    path,
+    access: 'anonymous',
+    body: { maxBytes: MAX_JOIN_BODY_BYTES },
+    deadlineMs: 30 * SECOND,
+    async serve({ request, response, body }) {
+      const answer = await deps.join(body, path === WITNESS_PATH);
+      await sendBytes(request, response, answer.status, Buffer.from(answer.body));
     },
-    standsFor(method, url) {
-      const { pathname } = url;
-      if (method === 'POST' && pathname === SESSIONS_PATH) return WHO_AM_I;
-      const logs = method === 'GET' ? logsTarget(url) : undefined;
-      if (logs) return { path: logs, verb: 'get' };
-      const path = method === 'GET' ? (historyTarget(pathname) ?? conflictsTarget(pathname)) : undefined;
-      return path && { path, verb: path.name === '' ? 'list' : 'get' };
+  });
+  return [
+    join(JOIN_PATH),
+    join(WITNESS_PATH),
+    {
+      methods: ['GET'],
+      path: CA_PATH,
+      access: 'anonymous',
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: ({ request, response }) =>
+        sendBytes(request, response, 200, Buffer.from(deps.caPem), { contentType: 'application/x-pem-file' }),
     },
-    async handle(request, response, url) {
-      const { pathname, searchParams } = url;
-      if (!pathname.startsWith(ROOT)) return false;
-      if (request.method === 'GET' && pathname.startsWith(HISTORY_PREFIX)) {
-        const body = JSON.stringify(await answerHistory(deps.history, url));
-        response.writeHead(200, { 'Content-Type': 'application/json' }).end(body);
-        return true;
-      }
-      if (request.method === 'GET' && (pathname === CONFLICTS_PATH || conflictsTarget(pathname))) {
-        const body = JSON.stringify(await answerConflicts(deps.conflicts, url));
-        response.writeHead(200, { 'Content-Type': 'application/json' }).end(body);
-        return true;
-      }
-      if (request.method === 'GET' && pathname === LOGS_PATH) {
-        await sendMergedLogs(deps.logs, url, response);
-        return true;
-      }
-      const [resource = '', name = ''] = pathname.slice(ROOT.length).split('/');
-      const force = searchParams.get('force') === 'true';
-      if (resource === 'upgrade') {
-        await serveUpgrade(deps.upgrades, request, response, searchParams);
-        return true;
-      }
-      await serve(deps, request, response, { resource, name, force });
-      return true;
+    {
+      methods: ['GET', 'HEAD'],
+      path: '/ui',
+      access: 'anonymous',
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: ({ response }) => void response.writeHead(308, { Location: DASHBOARD_PATH }).end(''),
     },
+    {
+      methods: ['GET', 'HEAD'],
+      path: `${DASHBOARD_PATH}*`,
+      access: 'anonymous',
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: ({ request, response, rest }) => deps.dashboard.answer(request, response, rest),
+    },
+  ];
+}
+
+/** Authorized like the objects that they are about. */
+function userRoutes(deps: AdminDeps): Route[] {
+  /** Where the caller's view of the past begins: see {@link namespaceStart}. */
+  const startFor = ({ isAllowed }: RouteCall, target: Target | undefined) =>
+    target && namespaceStart(deps.history, target, isAllowed);
+  const conflicts = json(async (call) =>
+    answerConflicts(deps.conflicts, call.url, await startFor(call, conflictsTarget(call.url))),
+  );
+  return [
+    {
+      methods: ['GET'],
+      path: `${HISTORY_PREFIX}*`,
+      access: historyTarget,
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: json(async (call) => answerHistory(deps.history, call.url, await startFor(call, historyTarget(call.url)))),
+    },
+    { methods: ['GET'], path: CONFLICTS_PATH, access: 'path', body: 'none', deadlineMs: MINUTE, serve: conflicts },
+    {
+      methods: ['GET'],
+      path: `${CONFLICTS_PATH}/*`,
+      access: conflictsTarget,
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: conflicts,
+    },
+    {
+      methods: ['GET'],
+      path: LOGS_PATH,
+      access: logsTarget,
+      body: 'none',
+      deadlineMs: 'none',
+      longRunning: true,
+      serve: async (call) =>
+        sendMergedLogs(deps.logs, call.url, call.response, await startFor(call, logsTarget(call.url))),
+    },
+    {
+      methods: ['POST'],
+      path: `${ROOT}sessions`,
+      access: () => WHO_AM_I,
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: json(async ({ request }) => {
+        const { certificate } = connectionOf(request);
+        if (!certificate) throw badRequest('a session requires a client certificate, and this connection has none');
+        const { token, expiresMs } = await deps.sessions.issue(certificate);
+        return { token, expires: rfc3339(expiresMs) };
+      }, 201),
+    },
+  ];
+}
+
+/** By default only cluster administrators are authorized for these paths. */
+function clusterRoutes(deps: AdminDeps): Route[] {
+  const route = (method: string, path: string, body: Route['body'], serve: Route['serve']): Route => ({
+    methods: [method],
+    path: ROOT + path,
+    access: 'path',
+    body,
+    deadlineMs: MINUTE,
+    serve,
+  });
+  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body));
+  const revokeToken = async ({ rest }: RouteCall) => {
+    if (!(await deps.tokens.revoke(rest))) throw notFoundPath();
+    return { id: rest };
   };
+  const listTokens = async () => ({ items: await deps.tokens.list() });
+  const removePeer = ({ rest, url }: RouteCall) => deps.removePeer(rest, url.searchParams.get('force') === 'true');
+  const status = () => deps.status();
+  const upgradeState = () => deps.upgrades.state();
+  const chaosState = () => describeChaos(deps.chaos);
+  const chaos = ({ body }: RouteCall) => startChaos(deps.chaos, body);
+  return [
+    route('GET', 'status', 'none', json(status)),
+    route('GET', 'tokens', 'none', json(listTokens)),
+    route('POST', 'tokens', { maxBytes: 64 * KIB }, json(createToken, 201)),
+    route('DELETE', 'tokens/*', 'none', json(revokeToken)),
+    route('DELETE', 'peers/*', 'none', json(removePeer)),
+    route('GET', 'upgrade', 'none', json(upgradeState)),
+    route('GET', 'chaos', 'none', json(chaosState)),
+    route('POST', 'chaos', { maxBytes: 4 * KIB }, json(chaos, 202)),
+  ];
 }
 
-async function serveUpgrade(
-  upgrades: Upgrades,
-  request: ApiRequest,
-  response: ApiResponse,
-  query: URLSearchParams,
-): Promise<void> {
-  if (request.method !== 'GET' && request.method !== 'POST') throw methodNotAllowed();
-  const order = { hash: query.get('sha256') ?? '', from: query.get('from') ?? undefined };
-  const answer = await (request.method === 'GET' ? upgrades.state() : upgrades.take(request, order));
-  response.writeHead(200, { 'Content-Type': 'application/json' }).end(JSON.stringify(answer));
+/** Large uploads and downloads, also for cluster administrators. */
+function transferRoutes(deps: AdminDeps): Route[] {
+  const backup = (path: string, withKeys: boolean): Route => ({
+    methods: ['POST'],
+    path: ROOT + path,
+    access: 'path',
+    body: 'none',
+    deadlineMs: 6 * HOUR,
+    longRunning: true,
+    serve: ({ response }) => sendBackup(deps.backup, response, withKeys),
+  });
+  return [
+    backup('backup', false),
+    backup('backup/keys', true),
+    {
+      methods: ['POST'],
+      path: `${ROOT}images`,
+      access: 'path',
+      body: { maxBytes: 256 * GIB, streamed: true },
+      deadlineMs: 6 * HOUR,
+      serve: json(async ({ upload }) => ({ tags: await deps.importImage(upload) })),
+    },
+    {
+      methods: ['POST'],
+      path: `${ROOT}upgrade`,
+      access: 'path',
+      body: { maxBytes: MAX_ARCHIVE_BYTES, streamed: true },
+      deadlineMs: HOUR,
+      serve: json(({ upload, url: { searchParams } }) =>
+        deps.upgrades.take(upload, {
+          hash: searchParams.get('sha256') ?? '',
+          from: searchParams.get('from') ?? undefined,
+        }),
+      ),
+    },
+  ];
 }
 
-async function serve(
-  deps: SkeinEndpointsDeps,
-  request: ApiRequest,
-  response: ApiResponse,
-  { resource, name, force }: { readonly resource: string; readonly name: string; readonly force: boolean },
-): Promise<void> {
-  const answer = (body: unknown, status = 200) =>
-    response.writeHead(status, { 'Content-Type': 'application/json' }).end(JSON.stringify(body));
-  switch (`${request.method} ${resource}`) {
-    case 'GET status':
-      answer(deps.status());
-      return;
-    case 'GET tokens':
-      answer({ items: await deps.tokens.list() });
-      return;
-    case 'POST tokens':
-      answer(await deps.tokens.create(ttlOf(await readBody(request, MAX_TOKEN_BODY_BYTES))), 201);
-      return;
-    case 'DELETE tokens':
-      if (!(await deps.tokens.revoke(name))) throw notFoundPath();
-      answer({ id: name });
-      return;
-    case 'DELETE peers':
-      answer(await deps.removePeer(name, force));
-      return;
-    case 'POST images':
-      answer({ tags: await deps.importImage(request) });
-      return;
-    case 'POST sessions': {
-      const { certificate } = connectionOf(request);
-      if (!certificate) throw badRequest('a session is made of the certificate of the connection, and there is none');
-      const { token, expiresMs } = await deps.sessions.issue(certificate);
-      answer({ token, expires: rfc3339(expiresMs) }, 201);
-      return;
-    }
-    case 'POST backup':
-      if (name !== '' && name !== 'keys') throw notFoundPath();
-      await sendBackup(deps.backup, response, name === 'keys');
-      return;
-    case 'GET chaos':
-      answer(describeChaos(deps.chaos));
-      return;
-    case 'POST chaos':
-      answer(startChaos(deps.chaos, await readBody(request, MAX_CHAOS_BODY_BYTES)), 202);
-      return;
-    default:
-      throw ['status', 'chaos', 'tokens', 'peers', 'images', 'backup', 'logs', 'sessions'].includes(resource)
-        ? methodNotAllowed()
-        : notFoundPath();
-  }
-}
-
-const MAX_TTL_SECONDS = 365 * 24 * 3600;
-
-function ttlOf(body: Uint8Array): number {
+function ttlOf(body: Buffer): number {
   let ttl: unknown;
   try {
-    ttl = (JSON.parse(Buffer.from(body).toString()) as { ttlSeconds?: unknown }).ttlSeconds;
+    ttl = (JSON.parse(body.toString()) as { ttlSeconds?: unknown }).ttlSeconds;
   } catch {
     throw badRequest('the body must be JSON with ttlSeconds');
   }
@@ -190,17 +252,4 @@ function ttlOf(body: Uint8Array): number {
     throw badRequest(`ttlSeconds must be between 1 and ${MAX_TTL_SECONDS}`);
   }
   return ttl;
-}
-
-async function readBody(request: ApiRequest, limitBytes: number): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  let total = 0;
-  await pipeline(request, async (source: AsyncIterable<Buffer>) => {
-    for await (const part of source) {
-      total += part.length;
-      if (total > limitBytes) throw tooLarge(limitBytes);
-      parts.push(part);
-    }
-  });
-  return Buffer.concat(parts);
 }

@@ -12,7 +12,7 @@ import { systemCommand, type Command } from '../host/command.js';
 import { HOME } from '../installation/layout.js';
 import { stageArchive, switchTo, upgradeState, type UpgradeState } from '../installation/upgrade.js';
 
-const MAX_ARCHIVE_BYTES = 256 * 2 ** 20;
+export const MAX_ARCHIVE_BYTES = 256 * 2 ** 20;
 const IDLE_MS = 60_000;
 const HASH = /^[0-9a-f]{64}$/;
 /** Beside the images, on the port that only peers and administrators may use. */

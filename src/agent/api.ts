@@ -11,7 +11,8 @@ import type { KindRegistry } from '../api/schema/registry.js';
 import type { Node } from '../api/types/core-v1.js';
 import { InProcessClient } from '../control/apiserver/client.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
-import { ApiServer, type PathExtension } from '../control/apiserver/http/server.js';
+import type { PathExtension } from '../control/apiserver/http/routes.js';
+import { ApiServer } from '../control/apiserver/http/server.js';
 import { createApiPipeline, type ApiPipeline } from '../control/apiserver/pipeline.js';
 import { NodeProxy } from '../control/apiserver/proxy/node-proxy.js';
 import { MetricsApis } from '../control/apiserver/resourcemetrics/metrics-apis.js';
@@ -46,7 +47,7 @@ import type { HistoryDeps } from '../admin/history-endpoint.js';
 import type { LogsDeps } from '../admin/logs-endpoint.js';
 import type { Mesh } from './mesh.js';
 import type { Store } from './store.js';
-import { createSkeinEndpoints } from '../admin/skein-endpoints.js';
+import { createAdminApi } from '../admin/routes.js';
 import { describeStatus } from '../admin/status.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { createTokenStore } from '../admin/tokens.js';
@@ -217,7 +218,7 @@ function createExtension(
       formatRefusal({ formats: FORMATS, level: replica.level }, { formats, level: FIRST_FORMAT }),
     peers: () => membership.members().map(({ id, addresses }) => ({ id, addresses })),
   };
-  return createSkeinEndpoints({
+  return createAdminApi({
     caPem: identity.caCertPem,
     status: () => describeStatus(clusterId, replica, mesh, clock.monotonicMs(), storeWarnings(config.dataDir, replica)),
     join: (body, witness) => handleJoin(joinDeps, body, witness),

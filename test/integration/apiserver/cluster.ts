@@ -12,6 +12,8 @@ import { systemRandom } from '../../../src/base/random.js';
 import { NAMESPACES } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import type { InProcessClient } from '../../../src/control/apiserver/client.js';
+import { DEFAULT_FAIRNESS, Fairness } from '../../../src/control/apiserver/fairness/fairness.js';
+import type { PathExtension } from '../../../src/control/apiserver/http/routes.js';
 import { ApiServer, type ApiServerOptions } from '../../../src/control/apiserver/http/server.js';
 import { createApiPipeline, createWritePipeline, type ApiPipeline } from '../../../src/control/apiserver/pipeline.js';
 import { type NodeDialer, NodeProxy } from '../../../src/control/apiserver/proxy/node-proxy.js';
@@ -101,7 +103,10 @@ export async function startCluster(
     readonly spawnFront?: SpawnFront;
     /** How nodes are reached, for logs and the like. */
     readonly dialer?: NodeDialer;
-    readonly limits?: Pick<ApiServerOptions, 'bodyBytes' | 'bodyMs' | 'idleMs' | 'watch'>;
+    readonly limits?: Pick<ApiServerOptions, 'bodyBytes' | 'bodyMs' | 'clientBodyBytes' | 'idleMs' | 'watch'>;
+    readonly extension?: PathExtension;
+    /** Seats of all priority levels together. */
+    readonly seats?: number;
   } = {},
 ): Promise<TestCluster> {
   const registry = KindRegistry.load();
@@ -129,6 +134,8 @@ export async function startCluster(
   const server = new ApiServer(
     {
       ...pipeline.server,
+      ...(options.extension ? { extension: options.extension } : {}),
+      ...(options.seats ? { fairness: new Fairness(systemClock, { ...DEFAULT_FAIRNESS, seats: options.seats }) } : {}),
       ...(options.spawnFront ? { spawnFront: options.spawnFront } : {}),
       ...(options.dialer
         ? { nodes: new NodeProxy({ store, reads, random: systemRandom, dialer: options.dialer }) }

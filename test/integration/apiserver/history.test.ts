@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
 import { Dashboard } from '../../../src/admin/dashboard.js';
-import { createSkeinEndpoints, type SkeinEndpointsDeps } from '../../../src/admin/skein-endpoints.js';
+import { createAdminApi, type AdminDeps } from '../../../src/admin/routes.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { NAMESPACES } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
@@ -76,7 +76,7 @@ async function startHistoryCluster(dir: string) {
   const { fresh } = history;
   const conflicts = { registry, conflicts: () => replica.conflicts, fresh };
   const dashboard = new Dashboard({ self: 'one', peers: () => [] });
-  const extension = createSkeinEndpoints({ history, conflicts, dashboard } as unknown as SkeinEndpointsDeps);
+  const extension = createAdminApi({ history, conflicts, dashboard } as unknown as AdminDeps);
   const serve = async (insecureUser: { name: string; groups: readonly string[] }) => {
     const server = new ApiServer({ ...pipeline.server, extension }, { port: 0, host: '127.0.0.1', insecureUser });
     await server.start();
@@ -282,6 +282,74 @@ describe('the history of objects', () => {
       async (path) => (await ask(path, { as: 1 })).code,
     );
     assert.deepEqual(await Promise.all(codes), [403, 403, 200, 403]);
+  });
+
+  const overridden = (key: string): MergeReport => ({
+    key,
+    parts: { ours: ['n1'], theirs: ['n2'] },
+    isDerived: false,
+    conflicts: [{ path: 'data.a', kept: { value: key, side: 'ours' }, dropped: [{ value: 'x', side: 'theirs' }] }],
+  });
+  const grant = async (namespace: string, rule: object) => {
+    const base = `/apis/rbac.authorization.k8s.io/v1/namespaces/${namespace}`;
+    await ask(`${base}/roles`, { method: 'POST', body: { metadata: { name: 'r' }, rules: [rule] } });
+    const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'r' };
+    const subjects = [{ kind: 'User', name: 'reader', apiGroup: roleRef.apiGroup }];
+    await ask(`${base}/rolebindings`, { method: 'POST', body: { metadata: { name: 'b' }, roleRef, subjects } });
+  };
+  const names = ({ body }: { body: Record<string, unknown> }) =>
+    (body['items'] as { name: string }[]).map(({ name }) => name);
+
+  it('shows who may list one Secret by name only the conflicts of that one', async () => {
+    await cluster.client.create(NAMESPACES, { metadata: { name: 'named' } });
+    await grant('named', { apiGroups: [''], resources: ['secrets'], resourceNames: ['mine'], verbs: ['list'] });
+    const reports = [overridden('/secrets/named/mine'), overridden('/secrets/named/theirs')];
+    await cluster.replica.write('named', { reports });
+    const path = `${CONFLICTS}/api/v1/namespaces/named/secrets`;
+    assert.deepEqual(names(await ask(`${path}?fieldSelector=metadata.name=mine`, { as: 1 })), ['mine']);
+    assert.equal((await ask(`${path}?fieldSelector=metadata.name=theirs`, { as: 1 })).code, 403);
+    assert.equal((await ask(path, { as: 1 })).code, 403);
+  });
+
+  it('hides the past of a deleted namespace from the next owner of its name', async () => {
+    const NAMESPACE = '/api/v1/namespaces/reused';
+    const SECRETS = `${NAMESPACE}/secrets`;
+    const create = (name: string, password: string) =>
+      ask(SECRETS, { method: 'POST', body: { metadata: { name }, stringData: { password } } });
+    await cluster.client.create(NAMESPACES, { metadata: { name: 'reused' } });
+    await create('gone', 'old');
+    const old = (await create('again', 'old')).body.metadata.resourceVersion ?? '';
+    await cluster.replica.write('reused', { reports: [overridden('/secrets/reused/gone')] });
+    await ask(SECRETS, { method: 'DELETE' });
+    const { body: terminating } = await ask(NAMESPACE, { method: 'DELETE' });
+    await ask(`${NAMESPACE}/finalize`, { method: 'PUT', body: { ...terminating, spec: { finalizers: [] } } });
+    await cluster.client.create(NAMESPACES, { metadata: { name: 'reused' } });
+    await grant('reused', { apiGroups: [''], resources: ['secrets'], verbs: ['get', 'list', 'watch'] });
+    await create('again', 'new');
+
+    const history = `/skein/v1/history${SECRETS}`;
+    const asOwner = (path: string) => ask(path, { as: 1 });
+    for (const path of ['gone', `gone?at=${old}`, `gone?from=${old}`, `again?at=${old}`]) {
+      assert.equal((await asOwner(`${history}/${path}`)).code, 404, path);
+    }
+    const { body } = await asOwner(`${history}/again`);
+    assert.deepEqual(
+      (body['changes'] as { kind: string }[]).map(({ kind }) => kind),
+      ['created'],
+    );
+    assert.doesNotMatch(JSON.stringify((await asOwner(`${history}/again?from=${old}`)).body), new RegExp(btoa('old')));
+    assert.deepEqual(names(await asOwner(`${CONFLICTS}${SECRETS}`)), []);
+    const token = Buffer.from(JSON.stringify({ rv: Number(old), start: '', at: Date.now() })).toString('base64url');
+    for (const query of [
+      `resourceVersion=${old}&resourceVersionMatch=Exact`,
+      `watch=1&resourceVersion=${old}`,
+      `continue=${token}`,
+    ]) {
+      assert.equal((await asOwner(`${SECRETS}?${query}`)).code, 410, query);
+    }
+    // A cluster administrator can still recover what was deleted.
+    assert.deepEqual((await ask(`${history}/gone?at=${old}`)).body['data'], { password: btoa('old') });
+    assert.deepEqual(names(await ask(`${CONFLICTS}${SECRETS}`)), ['gone']);
   });
 
   it('survives a restart of the agent, as what was overridden does', async () => {

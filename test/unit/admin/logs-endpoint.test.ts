@@ -88,12 +88,30 @@ describe('the logs of many pods from one peer', () => {
     while (released < 2) await systemClock.sleep(5);
   });
 
+  it('asks for nothing from before the namespace was created', async () => {
+    const asked: (string | null)[] = [];
+    const deps: LogsDeps = {
+      clock: systemClock,
+      nodes: () => [node('n1')],
+      open: (_name, path) => {
+        asked.push(new URL(path, 'http://node').searchParams.get('sinceTime'));
+        return Promise.resolve(pieces());
+      },
+    };
+    const start = { atMs: Date.UTC(2026, 0, 2) };
+    const bounded = createServer((request, response) => {
+      void sendMergedLogs(deps, new URL(request.url ?? '', 'http://peer'), response, start);
+    });
+    await once(bounded.listen(0, '127.0.0.1'), 'listening');
+    for (const since of ['', '2026-01-01T00:00:00Z', '2026-01-03T00:00:00Z']) {
+      await (await fetch(`http://127.0.0.1:${(bounded.address() as AddressInfo).port}/?sinceTime=${since}`)).text();
+    }
+    bounded.close().closeAllConnections();
+    assert.deepEqual(asked, ['2026-01-02T00:00:00.000Z', '2026-01-02T00:00:00.000Z', '2026-01-03T00:00:00Z']);
+  });
+
   it('is for those who may read the logs of all pods there', () => {
-    const target = logsTarget(new URL(`http://x${LOGS_PATH}?namespace=web`));
-    assert.deepEqual(
-      [target?.resource, target?.subresource, target?.namespace, target?.name],
-      ['pods', 'log', 'web', ''],
-    );
-    assert.equal(logsTarget(new URL('http://x/skein/v1/status')), undefined);
+    const target = logsTarget(new URL(`http://x${LOGS_PATH}?namespace=web`)).path;
+    assert.deepEqual([target.resource, target.subresource, target.namespace, target.name], ['pods', 'log', 'web', '']);
   });
 });

@@ -40,6 +40,8 @@ export interface AggregatedRequest {
   /** Under which both servers record it. */
   readonly auditId: string;
   readonly url: URL;
+  /** Where it has been received already. */
+  readonly body?: Buffer | undefined;
 }
 
 /** Upstream's text, for every server that cannot be asked. */
@@ -105,7 +107,11 @@ export class Aggregation implements Service {
     const sent = passedOn(asked, false);
     try {
       const open = await this.open(api);
-      await forwardExchange(asked.request, response, { open: () => open(sent), failure: unreachable });
+      await forwardExchange(asked.request, response, {
+        open: () => open(sent),
+        failure: unreachable,
+        body: asked.body,
+      });
     } catch (error) {
       if (!(error instanceof Unreachable)) throw error;
       await sendText(asked.request, response, 503, `${error.message}\n`);

@@ -90,7 +90,7 @@ class IncomingBytes {
  * How long the client of an upgraded connection may take to read its end, in milliseconds. Were the connection closed before, what the
  * client still says (pings, for one) would be answered by a reset, and what it has not read would be lost.
  */
-const FAREWELL_MS = 600_000;
+const LINGER_MS = 600_000;
 
 /** What an exchange is answered on. */
 interface Outgoing {
@@ -239,7 +239,7 @@ export class Relay {
       case 'destroy':
         if (!http && outgoing instanceof Duplex && outgoing.writableEnded) {
           incoming?.drop();
-          this.seeOff(outgoing);
+          this.linger(outgoing);
         } else outgoing.destroy();
         break;
       case 'used':
@@ -259,9 +259,9 @@ export class Relay {
   }
 
   /** Everything has been said: the client closes when it has read that. */
-  private seeOff(socket: Duplex): void {
+  private linger(socket: Duplex): void {
     const leave = () => socket.destroy();
-    const cancel = this.clock.timer(FAREWELL_MS, leave);
+    const cancel = this.clock.timer(LINGER_MS, leave);
     socket.once('close', cancel);
     if (!socket.readableEnded) socket.once('end', leave);
     else if (socket.writableFinished) leave();

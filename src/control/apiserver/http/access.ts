@@ -30,24 +30,28 @@ export function requirementsOf(selector: string): SelectorRequirement[] | undefi
 }
 
 /** The name that a list or watch is limited to by its field selector: who may see one object may watch it. */
-function selectedName(requirements: readonly SelectorRequirement[]): string {
+export function selectedName(requirements: readonly SelectorRequirement[]): string {
   const named = requirements.find(({ key, operator }) => key === 'metadata.name' && operator === 'In');
   const name = named?.values[0] ?? '';
   return /^\.{1,2}$|[/%]/.test(name) ? '' : name;
 }
 
+/** `fieldSelector` can narrow what is authorized, so it must be given only where the handler applies it. */
 export function attributesOf(
   user: UserInfo,
   target: Target | undefined,
-  url: URL,
-  method: string,
+  {
+    pathname,
+    method,
+    fieldSelector,
+  }: { readonly pathname: string; readonly method: string; readonly fieldSelector?: string | null },
 ): AuthorizationAttributes {
   if (!target) {
     const nowhere = { group: '', version: '', resource: '', subresource: '', namespace: '', name: '' };
-    return { user, verb: method.toLowerCase(), ...nowhere, path: url.pathname };
+    return { user, verb: method.toLowerCase(), ...nowhere, path: pathname };
   }
   const { path, verb } = target;
-  const selector = SELECTING.includes(verb) ? url.searchParams.get('fieldSelector') : null;
+  const selector = SELECTING.includes(verb) ? fieldSelector : null;
   const requirements = selector ? requirementsOf(selector) : undefined;
   return {
     user,

@@ -29,10 +29,9 @@ export interface ListenerOptions {
   readonly idleMs?: number;
 }
 
+/** A handler that throws ends its own request and nothing else. */
 export interface ListenerHandlers {
-  /** Must not throw. */
   readonly request: (request: ApiRequest, response: ApiResponse) => void;
-  /** Must not throw. */
   readonly upgrade: (request: ApiRequest, socket: Duplex, head: Buffer) => void;
 }
 
@@ -104,15 +103,30 @@ export class Listener implements Front {
     const server: Server | Http2SecureServer = tls ? this.createSecure(tls) : createHttp();
     Object.assign(server, HTTP1);
     const { request, upgrade } = this.handlers;
-    server.on('request', request);
-    server.on('upgrade', upgrade);
+    server.on('request', (incoming: ApiRequest, response: ApiResponse) => {
+      try {
+        request(incoming, response);
+      } catch {
+        response.destroy();
+      }
+    });
+    server.on('upgrade', (incoming: ApiRequest, socket: Duplex, head: Buffer) => {
+      // Node no longer listens for errors of a socket that it has handed over.
+      socket.on('error', () => socket.destroy());
+      try {
+        upgrade(incoming, socket, head);
+      } catch {
+        socket.destroy();
+      }
+    });
     server.on('connection', (socket: Socket) => {
       this.sockets.add(socket);
       socket.on('error', () => socket.destroy());
       socket.once('close', () => this.sockets.delete(socket));
     });
     await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
+      // Stays for good: a failed accept (no file descriptors, say) concerns one connection only.
+      server.on('error', reject);
       server.listen(port, host, resolve);
     });
     this.server = server;
@@ -158,7 +172,7 @@ export class Listener implements Front {
     session.once('close', () => this.sessions.delete(session));
     session.setLocalWindowSize(CONNECTION_WINDOW);
     const { idleMs = IDLE_MS } = this.options;
-    // Whoever does not read does not see a farewell either.
+    // No GOAWAY: a client that does not read would never see it.
     const unused = () => this.clock.timer(idleMs, () => session.destroy());
     let streams = 0;
     let cancel = unused();

@@ -1,57 +1,147 @@
-/** Bodies of requests, with limits of size and time. */
+/**
+ * Request bodies, limited in size and time. A body is received before its request takes a seat, so a slow sender keeps nobody else
+ * waiting; what bounds memory instead is a budget for each client.
+ */
+import { Transform, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import { badRequest, timeout, tooLarge } from '../../../api/errors.js';
-import { endWithAnswer, type ApiRequest, type ApiResponse } from './exchange.js';
+import { ApiError, badRequest, timeout, tooLarge } from '../../../api/errors.js';
+import { MASTERS_GROUP, type UserInfo } from '../../../security/authn/user.js';
+import { endWithAnswer, hasNoBody, hasUnsizedBody, type ApiRequest, type ApiResponse } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
 
 export interface BodyLimits {
-  /** Bytes of a request body (upstream: 3 MiB). */
-  readonly bodyBytes: number;
-  /** Within how many milliseconds the body of a write must have arrived (upstream's request timeout: 60 s). */
-  readonly bodyMs: number;
+  readonly maxBytes: number;
+  /** The whole body must arrive within this time. */
+  readonly timeoutMs: number;
 }
 
-/** The whole body. Rejects with a 413 as soon as it is too large, and when the client goes away before its end. */
-export function readBody(request: ApiRequest, limit: number): Promise<Buffer> {
-  if (Number(request.headers['content-length'] ?? 0) > limit) return Promise.reject(tooLarge(limit));
-  // By events: iterating costs a multiple, and this runs for every write.
-  return new Promise((resolve, reject) => {
-    const parts: Buffer[] = [];
-    let size = 0;
-    request.on('data', (part: Buffer) => {
-      size += part.length;
-      if (size > limit) {
-        parts.length = 0;
-        reject(tooLarge(limit));
-      } else parts.push(part);
-    });
-    const onBroken = () => reject(badRequest('the request ended before its body did'));
-    request.once('error', onBroken);
-    request.once('close', onBroken);
-    request.once('end', () => {
-      request.off('close', onBroken);
-      const body = parts.length === 1 && parts[0] ? parts[0] : Buffer.concat(parts);
-      observerOf(request)?.body?.(body, request.headers['content-type'] ?? '');
-      resolve(body);
-    });
-  });
+/** Bytes of one client's bodies that are being received or wait for a seat. */
+export const CLIENT_BODY_BYTES = 32 * 1024 * 1024;
+export const NO_BODY = Buffer.alloc(0);
+
+export const requestTimeout = () => timeout('Timeout: request did not complete within the allotted timeout');
+const endedEarly = () => badRequest('the request ended before its body did');
+const overBudget = () =>
+  new ApiError(429, 'TooManyRequests', 'too many request bodies of this client are in transit, please try again later');
+
+/** One request's share of its client's budget. */
+export interface BodyReservation {
+  /** False when the budget does not cover these bytes. */
+  grow(bytes: number): boolean;
+  /** May be called more than once. */
+  release(): void;
 }
+
+const UNLIMITED: BodyReservation = { grow: () => true, release: () => undefined };
+
+export class BodyBudget {
+  private readonly used = new Map<string, number>();
+
+  constructor(private readonly limitBytes = CLIENT_BODY_BYTES) {}
+
+  /** The service accounts of a namespace are one client, because whoever has one can usually create more. */
+  forUser({ name, groups }: UserInfo): BodyReservation {
+    if (groups.includes(MASTERS_GROUP)) return UNLIMITED;
+    return this.reserve(`user ${/^system:serviceaccount:[^:]+:/.exec(name)?.[0] ?? name}`);
+  }
+
+  forAddress(address = ''): BodyReservation {
+    return this.reserve(`address ${address}`);
+  }
+
+  private reserve(client: string): BodyReservation {
+    let held = 0;
+    return {
+      grow: (bytes) => {
+        const total = (this.used.get(client) ?? 0) + bytes;
+        if (total > this.limitBytes) return false;
+        this.used.set(client, total);
+        held += bytes;
+        return true;
+      },
+      release: () => {
+        const rest = (this.used.get(client) ?? 0) - held;
+        held = 0;
+        if (rest > 0) this.used.set(client, rest);
+        else this.used.delete(client);
+      },
+    };
+  }
+}
+
+export const hasBody = (request: ApiRequest): boolean => hasUnsizedBody(request) || !hasNoBody(request);
+
+const declaresMoreThan = ({ headers }: ApiRequest, maxBytes: number) =>
+  Number(headers['content-length'] ?? 0) > maxBytes;
 
 /**
- * As {@link readBody}; rejects with a 504 when the body takes too long. Who sends it drop by drop would hold the place of others
- * for ever. The connection ends with the answer, as the rest of the body is not waited for.
+ * The whole body. Rejects with 413 past the size limit, 429 past the client's budget, 400 when the client goes away, and 504 past the
+ * timeout, after which an HTTP/1.1 connection is closed.
  */
-export async function readBodyInTime(
+export function receiveBody(
   { request, response }: { readonly request: ApiRequest; readonly response: ApiResponse },
-  { bodyBytes, bodyMs }: BodyLimits,
+  { maxBytes, timeoutMs }: BodyLimits,
+  reservation: BodyReservation,
   clock: Clock,
 ): Promise<Buffer> {
-  if (request.complete) return readBody(request, bodyBytes);
-  return new Promise((resolve, reject) => {
-    const cancel = clock.timer(bodyMs, () => {
-      endWithAnswer(response);
-      reject(timeout('Timeout: request did not complete within the allotted timeout'));
-    });
-    readBody(request, bodyBytes).then(resolve, reject).finally(cancel);
+  if (declaresMoreThan(request, maxBytes)) return Promise.reject(tooLarge(maxBytes));
+  if (request.destroyed) return Promise.reject(endedEarly());
+  // Events, not iteration: this runs for every write, and iterating costs several times as much.
+  return new Promise<Buffer>((resolve, reject) => {
+    const parts: Buffer[] = [];
+    let size = 0;
+    const cancel = request.complete
+      ? undefined
+      : clock.timer(timeoutMs, () => {
+          endWithAnswer(response);
+          fail(requestTimeout());
+        });
+    const stop = () => {
+      cancel?.();
+      request.off('data', onData).off('end', onEnd).off('close', onBroken);
+    };
+    const fail = (error: ApiError) => {
+      stop();
+      parts.length = 0;
+      reject(error);
+    };
+    const onData = (part: Buffer) => {
+      size += part.length;
+      if (size > maxBytes) fail(tooLarge(maxBytes));
+      else if (!reservation.grow(part.length)) fail(overBudget());
+      else parts.push(part);
+    };
+    const onEnd = () => {
+      stop();
+      resolve(parts.length === 1 && parts[0] ? parts[0] : Buffer.concat(parts));
+    };
+    const onBroken = () => fail(endedEarly());
+    request.on('data', onData).on('end', onEnd).on('close', onBroken).on('error', onBroken);
   });
+}
+
+/** Shows a received body to the audit log. */
+export function recordBody(request: ApiRequest, body: Buffer): void {
+  observerOf(request)?.body?.(body, request.headers['content-type'] ?? '');
+}
+
+/** The body as a stream, for uploads. It fails with 413 past the size limit and with 400 when the client goes away. */
+export function streamBody(request: ApiRequest, maxBytes: number): Readable {
+  if (declaresMoreThan(request, maxBytes)) throw tooLarge(maxBytes);
+  if (request.destroyed) throw endedEarly();
+  let size = 0;
+  const limited = new Transform({
+    transform(part: Buffer, _encoding, callback) {
+      size += part.length;
+      if (size > maxBytes) callback(tooLarge(maxBytes));
+      else callback(null, part);
+    },
+  });
+  // The consumer may not have begun to listen.
+  limited.on('error', () => undefined);
+  const onBroken = () => {
+    if (!request.readableEnded) limited.destroy(endedEarly());
+  };
+  request.on('close', onBroken).on('error', onBroken);
+  return request.pipe(limited);
 }

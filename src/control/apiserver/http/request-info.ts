@@ -65,7 +65,8 @@ export function verbOf(method: string, path: ResourcePath, query: URLSearchParam
   switch (method) {
     case 'GET':
     case 'HEAD':
-      if (path.name !== '' && !isWatch(query)) return 'get';
+      // Subresources cannot be watched: the watch would show whole objects.
+      if (path.name !== '' && (path.subresource !== '' || !isWatch(query))) return 'get';
       return isWatch(query) ? 'watch' : 'list';
     case 'POST':
       return 'create';
@@ -101,6 +102,9 @@ export function authorizationVerb(verb: ApiVerb, method: string): string {
   }
 }
 
-/** Whether a scope fits: a namespaced object needs its namespace, others have none. */
-export const scopeFits = (info: ResourceInfo, path: ResourcePath, verb: ApiVerb) =>
+/**
+ * Whether a scope fits: a namespaced object needs its namespace, others have none. Otherwise a role in a namespace would authorize
+ * requests for cluster-scoped objects.
+ */
+export const scopeFits = (info: Pick<ResourceInfo, 'namespaced'>, path: ResourcePath, verb: ApiVerb) =>
   info.namespaced ? path.namespace !== '' || verb === 'list' || verb === 'watch' : path.namespace === '';

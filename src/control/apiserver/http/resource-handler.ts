@@ -23,10 +23,9 @@ import { unknownPath } from '../unknown-path.js';
 import { creatableOnUpdate } from '../writes/kind-rules.js';
 import type { DeleteParameters, PatchKind, WriteRequest, WriteVerb } from '../writes/write-request.js';
 import { FlushSchedule } from './flush-schedule.js';
-import { readBodyInTime, type BodyLimits } from './request-body.js';
 import { representationFor, sendList, sendOne, type ListedObjects } from './object-answer.js';
 import type { ApiRequest, ApiResponse } from './exchange.js';
-import { isTrue, scopeFits, type ApiVerb, type ResourcePath } from './request-info.js';
+import { isTrue, type ApiVerb, type ResourcePath } from './request-info.js';
 import { sendStatus, warningHeader } from './response.js';
 import { makerOf } from './write-options.js';
 import { WatchChannels, type MakeFanOut } from './watch-channel.js';
@@ -36,6 +35,7 @@ export interface ResourceRequest {
   readonly request: ApiRequest;
   readonly response: ApiResponse;
   readonly query: URLSearchParams;
+  readonly body: Buffer;
   readonly user: UserInfo;
   readonly path: ResourcePath;
   readonly verb: ApiVerb;
@@ -55,7 +55,7 @@ export interface ResourceHandlerDeps {
   readonly fanOut: MakeFanOut;
 }
 
-export interface ResourceHandlerLimits extends BodyLimits {
+export interface ResourceHandlerLimits {
   readonly watch: WatchStreamLimits;
 }
 
@@ -130,10 +130,9 @@ export class ResourceHandler {
   }
 
   async handle(call: ResourceRequest): Promise<void> {
-    const { verb, path, info } = call;
+    const { verb, info } = call;
     const deprecation = info.rules?.deprecation ?? (info.group === '' ? DEPRECATED[info.kind] : undefined);
     if (deprecation !== undefined) call.response.setHeader('Warning', warningHeader(deprecation));
-    if (!scopeFits(info, path, verb) && !(verb === 'create' && path.subresource !== '')) throw this.unknown(info);
     switch (verb) {
       case 'get':
         return this.get(call);
@@ -236,12 +235,11 @@ export class ResourceHandler {
   }
 
   private async write(call: ResourceRequest, verb: WriteVerb): Promise<void> {
-    const { request, response, query, path, info, user, id } = call;
+    const { request, response, query, path, info, user, id, body } = call;
     this.checkWritable(info, path, verb);
     const shown = representationFor(call);
     const contentType = mediaTypeOf(request.headers['content-type']);
     const patch = verb === 'patch' ? patchKind(contentType) : undefined;
-    const body = await readBodyInTime(call, this.limits, this.deps.clock);
     const submitted: WriteRequest = {
       id,
       verb,
@@ -339,7 +337,7 @@ export class ResourceHandler {
 }
 
 function patchKind(contentType: string): PatchKind {
-  const kind = PATCH_KINDS[contentType];
+  const kind = Object.hasOwn(PATCH_KINDS, contentType) ? PATCH_KINDS[contentType] : undefined;
   if (kind !== undefined) return kind;
   const known = Object.keys(PATCH_KINDS).join(', ');
   throw unsupportedMediaType(

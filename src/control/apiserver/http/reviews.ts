@@ -18,15 +18,14 @@ import type { UserInfo } from '../../../security/authn/user.js';
 import type { AuthorizationAttributes, Authorizer, SelectorRequirement } from '../../../security/authz/authorizer.js';
 import { requirementsOf } from './access.js';
 import { negotiate } from './negotiation.js';
-import { readBody } from './request-body.js';
 import type { ResourceRequest } from './resource-handler.js';
 import { sendObject } from './response.js';
 import { validateReview } from './review-validation.js';
 
 const GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
-const MAX_REVIEW_BYTES = 64 * 1024;
+export const MAX_REVIEW_BYTES = 64 * 1024;
 
-export const isReview = ({ group }: ResourceInfo) => GROUPS.has(group);
+export const isReview = ({ group }: Pick<ResourceInfo, 'group'>) => GROUPS.has(group);
 
 /** What the specs of all reviews may hold. */
 type ReviewSpec = Partial<SubjectAccessReviewSpec> & {
@@ -117,19 +116,22 @@ const subjectOf = ({ user = '', groups = [], uid, extra }: ReviewSpec): UserInfo
   ...(extra ? { extra } : {}),
 });
 
+const shownValue = (value: unknown) => (typeof value === 'string' ? value : JSON.stringify(value));
+
 interface Review {
   readonly metadata: ObjectMeta;
   readonly spec: ReviewSpec;
 }
 
-async function readReview({ request, info, query, path }: ResourceRequest): Promise<Review> {
-  const body = await readBody(request, MAX_REVIEW_BYTES);
+function readReview({ request, info, query, path, body }: ResourceRequest): Review {
   const { value, duplicates } = parseBody(body, request.headers['content-type']);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw badRequest('an object is required');
   const sent = value as { kind?: unknown; apiVersion?: unknown };
   const expected = apiVersionOf(info);
   if ((sent.kind ?? info.kind) !== info.kind || (sent.apiVersion ?? expected) !== expected) {
-    throw badRequest(`the body is a ${String(sent.apiVersion)} ${String(sent.kind)}, not a ${expected} ${info.kind}`);
+    throw badRequest(
+      `the body is a ${shownValue(sent.apiVersion)} ${shownValue(sent.kind)}, not a ${expected} ${info.kind}`,
+    );
   }
   const strict = query.get('fieldValidation') === 'Strict' ? 'Strict' : 'Ignore';
   const { object } = decodeObject(info, value, strict, duplicates);
@@ -153,7 +155,7 @@ export async function handleReview(
   // Served as objects that can only be created.
   if (path.subresource !== '' || path.name !== '') throw methodNotAllowed();
   const { format } = negotiate(request.headers.accept, { tables: false });
-  const { metadata, spec } = await readReview(call);
+  const { metadata, spec } = readReview(call);
   validateReview(info, path.namespace, metadata, spec);
   let status: object;
   switch (info.kind) {

@@ -10,8 +10,9 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { uuid, type Random } from '../../../base/random.js';
+import { parseRequestTarget } from '../../../base/request-target.js';
 import { traced, within, type Span, type Tracer } from '../../../base/tracing.js';
-import { ApiError, methodNotAllowed } from '../../../api/errors.js';
+import { ApiError, badRequest, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import { type Authenticator, bearerTokenOf } from '../../../security/authn/authenticator.js';
@@ -39,12 +40,14 @@ import { observerOf } from './exchange-observer.js';
 import { Listener, type Front, type ListenerHandlers, type ListenerOptions } from './listener.js';
 import { FrontThread, type SpawnFront } from '../front/front-thread.js';
 import { PathHandler, type HealthCheck } from './path-handler.js';
-import { parseResourcePath, verbOf, type ApiVerb, type ResourcePath } from './request-info.js';
+import { BodyBudget, hasBody, NO_BODY, receiveBody, recordBody, type BodyLimits } from './request-body.js';
+import { parseResourcePath, scopeFits, verbOf, type ApiVerb, type ResourcePath } from './request-info.js';
 import { RequestMetrics, type MeasuredAnswer } from './request-metrics.js';
 import { requestSpan } from './request-span.js';
 import { ResourceHandler } from './resource-handler.js';
-import { handleReview, isReview } from './reviews.js';
-import { sendError, sendText, warningHeader } from './response.js';
+import { handleReview, isReview, MAX_REVIEW_BYTES } from './reviews.js';
+import { sendError, sendText, warningHeaders } from './response.js';
+import { isStreamed, routesAt, runRoute, type PathExtension, type Route } from './routes.js';
 import { handleTokenRequest, isTokenRequest } from './token-request.js';
 import { isWebSocket, takeProtocolToken, WebSocketAnswer } from './web-socket.js';
 import { DEFAULT_WATCH_LIMITS, type WatchStreamLimits } from './watch-stream.js';
@@ -86,24 +89,13 @@ export interface ApiServerDeps {
   readonly spawnFront?: SpawnFront;
 }
 
-/** Serves paths of its own on the API's port. */
-export interface PathExtension {
-  /** Answers before anybody is authenticated: false when the path is not one of those. */
-  handleOpen(request: ApiRequest, response: ApiResponse, url: URL): Promise<boolean>;
-  /** The object that a request is about: who may do that with it may make the request. */
-  standsFor?(method: string, url: URL): { readonly path: ResourcePath; readonly verb: ApiVerb } | undefined;
-  /**
-   * Answers for a user who may use the path (`authorize` on non-resource paths, or on what the request stands for): false when
-   * the path is unknown.
-   */
-  handle(request: ApiRequest, response: ApiResponse, url: URL): Promise<boolean>;
-}
-
 export interface ApiServerOptions extends Omit<ListenerOptions, 'feedBytes'> {
   /** Bytes of a request body; 3 MiB unless told. */
   readonly bodyBytes?: number;
-  /** Within how many milliseconds the body of a write must have arrived; 60,000 unless told. */
+  /** Within how many milliseconds a request body must have arrived; 60,000 unless told. */
   readonly bodyMs?: number;
+  /** Bytes of one client's bodies that may be in transit; 32 MiB unless told. */
+  readonly clientBodyBytes?: number;
   readonly watch?: WatchStreamLimits;
   /** Patterns of the sites whose pages may use the API in a browser; none unless told. */
   readonly corsAllowedOrigins?: readonly string[];
@@ -129,7 +121,11 @@ function auditIdOf({ headers }: ApiRequest): string | undefined {
   return typeof id === 'string' && /^[\w.-]{1,64}$/.test(id) ? id : undefined;
 }
 
-const urlOf = (request: ApiRequest) => new URL(request.url ?? '/', 'https://localhost');
+function urlOf(request: ApiRequest): URL {
+  const url = parseRequestTarget(request.url);
+  if (!url) throw badRequest('the request target is not a valid path');
+  return url;
+}
 
 const codeOf = (error: unknown): number =>
   error instanceof ApiError ? error.code : error instanceof TooManyRequests ? 429 : 500;
@@ -140,13 +136,17 @@ interface Routed {
   /** Who sent the request; `user` is who it counts as. */
   readonly requester: UserInfo;
   readonly user: UserInfo;
+  /** What is asked of the Kubernetes API, or else `route`, or neither. */
   readonly target: Target | undefined;
+  readonly route: Route | undefined;
   readonly attributes: AuthorizationAttributes;
   readonly auditId: string;
 }
 
 /** Seconds after which a client that was turned away may come again, as upstream says it. */
 const RETRY_AFTER_SECONDS = 1;
+
+const MAX_LOGGED_PATH = 1024;
 
 export class ApiServer implements Service {
   readonly name = 'apiserver';
@@ -157,6 +157,8 @@ export class ApiServer implements Service {
   private readonly listener: Front;
   private readonly cors: CrossOrigin | undefined;
   private readonly requests: RequestMetrics | undefined;
+  private readonly bodyLimits: BodyLimits;
+  private readonly bodies: BodyBudget;
 
   constructor(
     private readonly deps: ApiServerDeps,
@@ -165,11 +167,9 @@ export class ApiServer implements Service {
     // Every watch listens to it.
     setMaxListeners(0, this.stopping.signal);
     this.reads = deps.reads ?? new ObjectReads(deps);
-    const limits = {
-      bodyBytes: options.bodyBytes ?? 3 * 1024 * 1024,
-      bodyMs: options.bodyMs ?? 60_000,
-      watch: options.watch ?? DEFAULT_WATCH_LIMITS,
-    };
+    this.bodyLimits = { maxBytes: options.bodyBytes ?? 3 * 1024 * 1024, timeoutMs: options.bodyMs ?? 60_000 };
+    this.bodies = new BodyBudget(options.clientBodyBytes);
+    const limits = { watch: options.watch ?? DEFAULT_WATCH_LIMITS };
     this.resources = new ResourceHandler(
       { ...deps, reads: this.reads, fanOut: () => this.listener.fanOut() },
       limits,
@@ -185,8 +185,8 @@ export class ApiServer implements Service {
     const { corsAllowedOrigins: origins = [] } = options;
     this.cors = origins.length > 0 ? new CrossOrigin(origins) : undefined;
     const handlers: ListenerHandlers = {
-      request: (request, response) => void this.serve(request, response),
-      upgrade: (request, socket, head) => void this.upgrade(request, socket, head),
+      request: (request, response) => this.contain(request, response, this.serve(request, response)),
+      upgrade: (request, socket, head) => this.contain(request, socket, this.upgrade(request, socket, head)),
     };
     const frontDeps = { ...deps, ...(deps.spawnFront ? { spawn: deps.spawnFront } : {}) };
     const { tls, ...plain } = { ...options, feedBytes: limits.watch.bufferBytes };
@@ -210,6 +210,14 @@ export class ApiServer implements Service {
     await this.listener.stop();
   }
 
+  /** The last resort, for a failure while a failure is being reported. */
+  private contain(request: ApiRequest, connection: { destroy(): unknown }, serving: Promise<void>): void {
+    serving.catch((error: unknown) => {
+      this.logFailure(request, error);
+      connection.destroy();
+    });
+  }
+
   private async serve(request: ApiRequest, response: ApiResponse): Promise<void> {
     response.on('error', () => undefined);
     try {
@@ -220,7 +228,7 @@ export class ApiServer implements Service {
         this.logFailure(request, error);
       }
       if (response.headersSent) response.destroy();
-      else if (error instanceof TooManyRequests) await this.turnAway(request, response, error);
+      else if (error instanceof TooManyRequests) await this.sendTooManyRequests(request, response, error);
       else await sendError(request, response, error);
       // A body that nobody reads would keep the connection busy.
       dropBody(request);
@@ -228,10 +236,10 @@ export class ApiServer implements Service {
   }
 
   private logFailure({ method, url }: ApiRequest, error: unknown): void {
-    this.deps.log.error('request failed', { method, path: url, error: errorText(error) });
+    this.deps.log.error('request failed', { method, path: url?.slice(0, MAX_LOGGED_PATH), error: errorText(error) });
   }
 
-  private async turnAway(request: ApiRequest, response: ApiResponse, error: TooManyRequests): Promise<void> {
+  private async sendTooManyRequests(request: ApiRequest, response: ApiResponse, error: TooManyRequests): Promise<void> {
     response.setHeader('Retry-After', RETRY_AFTER_SECONDS);
     response.setHeader('X-Kubernetes-PF-FlowSchema-UID', error.flowSchemaUid);
     response.setHeader('X-Kubernetes-PF-PriorityLevel-UID', error.priorityLevelUid);
@@ -241,18 +249,17 @@ export class ApiServer implements Service {
   private async answer(request: ApiRequest, response: ApiResponse): Promise<void> {
     const { extension } = this.deps;
     const url = urlOf(request);
-    if (extension && (await extension.handleOpen(request, response, url))) return;
+    if (extension?.preflight(request, response) === true) return;
+    if (await this.serveAnonymous(request, response, url)) return;
     const measured = this.measure(request, url);
     let span: Span | undefined;
     try {
       const routed = await this.route(request, response, url);
       span = requestSpan(this.deps, { request, url, ...routed });
       await within(span, async () => {
-        const stoodMs = this.deps.clock.monotonicMs();
-        const release = await traced('wait for a seat', () => this.seat(response, routed));
-        measured?.waited(this.deps.clock.monotonicMs() - stoodMs);
+        const { body, release } = await this.admit(request, response, routed, measured);
         try {
-          await this.dispatch(request, response, url, routed);
+          await this.dispatch(request, response, url, routed, body);
         } finally {
           release();
         }
@@ -271,6 +278,55 @@ export class ApiServer implements Service {
     }
   }
 
+  /** False when the path is not open to everybody. */
+  private async serveAnonymous(request: ApiRequest, response: ApiResponse, url: URL): Promise<boolean> {
+    const { extension, clock } = this.deps;
+    const routes = routesAt(extension?.routes ?? [], url.pathname).filter(({ access }) => access === 'anonymous');
+    if (routes.length === 0) return false;
+    const route = routes.find(({ methods }) => methods.includes(request.method ?? 'GET'));
+    if (!route) throw methodNotAllowed();
+    const beganMs = clock.monotonicMs();
+    const limits = this.routeBodyLimits(route);
+    const reservation = this.bodies.forAddress(connectionOf(request).remoteAddress);
+    try {
+      const body = limits ? await receiveBody({ request, response }, limits, reservation, clock) : NO_BODY;
+      await runRoute(route, { request, response, url, body, isAllowed: () => false }, beganMs, clock);
+    } finally {
+      reservation.release();
+    }
+    return true;
+  }
+
+  private routeBodyLimits({ body, deadlineMs }: Route): BodyLimits | undefined {
+    if (body === 'none' || isStreamed(body)) return undefined;
+    const { timeoutMs } = this.bodyLimits;
+    return { maxBytes: body.maxBytes, timeoutMs: deadlineMs === 'none' ? timeoutMs : Math.min(timeoutMs, deadlineMs) };
+  }
+
+  /** Undefined for a body that is streamed: to a kubelet, a pod or a route's handler. Such a request holds no seat. */
+  private bodyLimitsOf({ target, route }: Routed): BodyLimits | undefined {
+    if (route) return this.routeBodyLimits(route);
+    if (target?.verb === 'connect') return undefined;
+    const isSmall = target && (isReview(target.path) || isTokenRequest(target));
+    return isSmall ? { ...this.bodyLimits, maxBytes: MAX_REVIEW_BYTES } : this.bodyLimits;
+  }
+
+  /** Receives the body, and only then takes a seat. */
+  private async admit(request: ApiRequest, response: ApiResponse, routed: Routed, measured?: MeasuredAnswer) {
+    const { clock } = this.deps;
+    const limits = hasBody(request) ? this.bodyLimitsOf(routed) : undefined;
+    const reservation = this.bodies.forUser(routed.requester);
+    try {
+      const body = limits && (await receiveBody({ request, response }, limits, reservation, clock));
+      const queuedMs = clock.monotonicMs();
+      const release = await traced('wait for a seat', () => this.seat(response, routed));
+      measured?.waited(clock.monotonicMs() - queuedMs);
+      return { body, release };
+    } finally {
+      reservation.release();
+    }
+  }
+
   private measure(request: ApiRequest, url: URL): MeasuredAnswer | undefined {
     if (!this.requests) return undefined;
     const { method } = request;
@@ -281,7 +337,7 @@ export class ApiServer implements Service {
   }
 
   /** Waits for the server to have time for this request. What lasts (watches, logs, proxied connections) holds no seat. */
-  private async seat(response: ApiResponse, { target, attributes }: Routed): Promise<() => void> {
+  private async seat(response: ApiResponse, { target, route, attributes }: Routed): Promise<() => void> {
     const { fairness } = this.deps;
     if (!fairness) return () => undefined;
     const gone = () => {
@@ -293,6 +349,7 @@ export class ApiServer implements Service {
     response.setHeader('X-Kubernetes-PF-FlowSchema-UID', flowSchemaUid);
     response.setHeader('X-Kubernetes-PF-PriorityLevel-UID', priorityLevelUid);
     const lasts =
+      (route && (route.longRunning === true || isStreamed(route.body))) ||
       attributes.subresource === 'log' ||
       (target && (target.verb === 'watch' || target.verb === 'connect' || this.isNodeBound(target.path, target.verb)));
     if (lasts) release();
@@ -310,18 +367,30 @@ export class ApiServer implements Service {
     request: ApiRequest,
     response: ApiResponse,
     url: URL,
-    { user, target, attributes, auditId }: Routed,
+    { user, target, route, attributes, auditId, beganMs }: Routed,
+    body: Buffer | undefined,
   ): Promise<void> {
-    const { aggregation, extension } = this.deps;
-    const passedOn = async () => (await aggregation?.forward({ request, user, auditId, url }, response)) === true;
+    const { aggregation, extension, authorizer, clock } = this.deps;
+    if (route) {
+      const asked = { pathname: url.pathname, method: request.method ?? 'GET' };
+      const isAllowed = (other: Target) => authorizer.authorize(attributesOf(user, other, asked)).decision === 'allow';
+      await runRoute(route, { request, response, url, body: body ?? NO_BODY, isAllowed }, beganMs, clock);
+      return;
+    }
+    const passedOn = async () => (await aggregation?.forward({ request, user, auditId, url, body }, response)) === true;
     if (await passedOn()) return;
     if (!target) {
-      if (extension && (await extension.handle(request, response, url))) return;
+      if (extension && url.pathname.startsWith(extension.root)) {
+        throw routesAt(extension.routes, url.pathname).length > 0 ? methodNotAllowed() : notFoundPath();
+      }
       await this.paths.handle(request, response, url);
       return;
     }
     const { path, verb } = target;
     if (this.isNodeBound(path, verb)) {
+      this.checkScope({ namespaced: path.resource !== 'nodes' }, target);
+      // A body that was received is no longer there to be forwarded.
+      if (body) throw badRequest('a request for logs must not have a body');
       await this.admitConnection(response, target, user, url);
       await this.nodes().forward(request, response, path, url);
       return;
@@ -332,9 +401,12 @@ export class ApiServer implements Service {
       if (await passedOn()) return;
       throw unknownPath(this.deps.registry, path.group);
     }
+    this.checkScope(info, target);
+    if (body) recordBody(request, body);
     const call = {
       request,
       response,
+      body: body ?? NO_BODY,
       query: url.searchParams,
       user,
       path,
@@ -352,6 +424,12 @@ export class ApiServer implements Service {
     else await this.resources.handle(call);
   }
 
+  /** What is served must be what was authorized: not a collection for a subresource, nor an object of another scope. */
+  private checkScope(info: { readonly namespaced: boolean }, { path, verb }: Target): void {
+    const isUnnamedSubresource = path.subresource !== '' && path.name === '';
+    if (isUnnamedSubresource || !scopeFits(info, path, verb)) throw unknownPath(this.deps.registry, path.group);
+  }
+
   private isNodeBound({ group, resource, subresource }: ResourcePath, verb: ApiVerb): boolean {
     if (group !== '') return false;
     return verb === 'connect' || (verb === 'get' && resource === 'pods' && subresource === 'log');
@@ -363,7 +441,7 @@ export class ApiServer implements Service {
     const subject = connectSubject(path, user, url);
     const { warnings, annotations } = await admission.admit(subject, (patched) => patched as KubeObject);
     addAuditAnnotations(answered, annotations);
-    if (warnings.length > 0) answered.setHeader?.('Warning', warnings.map(warningHeader));
+    if (warnings.length > 0) answered.setHeader?.('Warning', warningHeaders(warnings));
   }
 
   private nodes(): NodeProxy {
@@ -383,8 +461,8 @@ export class ApiServer implements Service {
   private async upgrade(request: ApiRequest, socket: Duplex, head: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy());
     const answered = upgraded(socket);
-    const url = urlOf(request);
     try {
+      const url = urlOf(request);
       if (isWebSocket(request) && this.answersInMessages(request, url)) {
         await this.serve(request, new WebSocketAnswer(request, socket, head));
         return;
@@ -401,6 +479,7 @@ export class ApiServer implements Service {
       const body = JSON.stringify(failure.toStatus());
       answered.statusCode = failure.code;
       observerOf(request)?.answer?.(failure.code, Buffer.from(body), 'application/json');
+      socket.once('finish', () => socket.destroy());
       socket.end(
         `HTTP/1.1 ${failure.code} ${failure.reason || 'Error'}\r\nContent-Type: application/json\r\n` +
           `Content-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
@@ -418,6 +497,7 @@ export class ApiServer implements Service {
   ): Promise<void> {
     if (await this.deps.aggregation?.tunnel({ request, user, auditId, url }, socket, head)) return;
     if (!target || !this.isNodeBound(target.path, target.verb)) throw methodNotAllowed();
+    this.checkScope({ namespaced: target.path.resource !== 'nodes' }, target);
     await this.admitConnection(answered, target, user, url);
     await this.nodes().tunnel(request, socket, head, target.path, url);
   }
@@ -450,8 +530,13 @@ export class ApiServer implements Service {
     if (requester.name === ANONYMOUS_USER) refuseMore(request);
     if (path && !verb) throw methodNotAllowed();
     const user = actingUser(request, requester, authorizer);
-    const meant = path ? target : extension?.standsFor?.(method, url);
-    const attributes = attributesOf(user, meant, url, method);
+    const { pathname, searchParams } = url;
+    const routes = path || !extension ? [] : routesAt(extension.routes, pathname);
+    const route = routes.find(({ methods }) => methods.includes(method));
+    const attributes =
+      typeof route?.access === 'function'
+        ? attributesOf(user, route.access(url), { pathname, method })
+        : attributesOf(user, target, { pathname, method, fieldSelector: searchParams.get('fieldSelector') });
     const decision = authorizer.authorize(attributes);
     audit?.follow({
       request,
@@ -463,7 +548,7 @@ export class ApiServer implements Service {
       annotations: decisionAnnotations(decision),
     });
     if (decision.decision !== 'allow') throw refusal(attributes, decision.reason);
-    return { requester, user, target, attributes, auditId, beganMs };
+    return { requester, user, target, route, attributes, auditId, beganMs };
   }
 
   private async authenticate(request: ApiRequest): Promise<UserInfo> {

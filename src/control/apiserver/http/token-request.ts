@@ -10,12 +10,9 @@ import type { ServiceAccounts } from '../../../security/serviceaccounts/service-
 import { addAuditAnnotations } from '../audit/annotations.js';
 import { bodySubject, type AdmissionSubject } from '../webhooks/review.js';
 import type { WebhookStage } from '../webhooks/webhook-stage.js';
-import { readBody } from './request-body.js';
 import type { ResourceRequest } from './resource-handler.js';
 import { negotiate } from './negotiation.js';
 import { sendObject } from './response.js';
-
-const MAX_BYTES = 64 * 1024;
 
 export const isTokenRequest = ({ verb, path }: Pick<ResourceRequest, 'verb' | 'path'>) =>
   verb === 'create' && path.subresource === 'token' && path.resource === 'serviceaccounts' && path.group === '';
@@ -41,9 +38,8 @@ export async function handleTokenRequest(
   registry: KindRegistry,
   admission: Pick<WebhookStage, 'admit'> | undefined,
 ): Promise<void> {
-  const { request, response, path, query, user } = call;
+  const { request, response, path, query, user, body } = call;
   const { format } = negotiate(request.headers.accept, { tables: false });
-  const body = await readBody(request, MAX_BYTES);
   const info = registry.kindInfo('authentication.k8s.io', 'v1', 'TokenRequest');
   if (!info) throw new Error('no schema for TokenRequest');
   const { value, duplicates } = parseBody(body, request.headers['content-type'], DEFAULT_BODY_LIMITS);

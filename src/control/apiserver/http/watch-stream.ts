@@ -1,7 +1,7 @@
 /** A watch as an HTTP stream of JSON lines or of protobuf frames. A reader that falls behind its buffer is cut off and lists again. */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { RemoteConversion } from '../../../api/conversion/conversion.js';
-import { ApiError, badRequest } from '../../../api/errors.js';
+import { ApiError, badRequest, expired } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
@@ -251,6 +251,9 @@ export async function streamWatch(
   const initial = call.sendInitialEvents ?? (revision === undefined || revision === 0);
   // Without initial events and version, the watch starts now.
   const from = initial ? undefined : revision || deps.store.revision;
+  if (from !== undefined && deps.reads.isRecreatedSince(call.selection.namespace, from)) {
+    throw expired(`too old resource version: ${from} (${deps.store.revision})`);
+  }
   if (isGone(call.response)) return;
   const stream = new WatchStream(deps, call, limits);
   stream.begin(from);

@@ -10,6 +10,8 @@ import { traceHeaders } from '../../../base/tracing.js';
 import { bodyOf, hasUnsizedBody, isGone, type ApiRequest, type ApiResponse } from '../http/exchange.js';
 
 export interface Forwarding {
+  /** The request's body, where it has been received already. */
+  readonly body?: Buffer | undefined;
   /** Begins the request to the other server; it is sent and ended here. */
   readonly open: () => ClientRequest;
   /** What is thrown when there is no answer. */
@@ -56,7 +58,7 @@ const isRepeatable = (request: ApiRequest): boolean =>
 
 /** Resolves when the answer has ended, on whichever side. */
 export function forwardExchange(request: ApiRequest, response: ApiResponse, forwarding: Forwarding): Promise<void> {
-  const { open, failure, refusal, adapt } = forwarding;
+  const { open, failure, refusal, adapt, body } = forwarding;
   return new Promise<void>((resolve, reject) => {
     const answered = (answer: IncomingMessage) => {
       const refused = refusal?.(answer);
@@ -82,7 +84,14 @@ export function forwardExchange(request: ApiRequest, response: ApiResponse, forw
     let current: ClientRequest | undefined;
     response.once('close', () => current?.destroy());
     const attempt = () => {
-      const outgoing = (current = open());
+      let outgoing: ClientRequest;
+      try {
+        outgoing = current = open();
+      } catch (error) {
+        // A repeated attempt runs in an event handler, where nothing else would catch it.
+        reject(error instanceof Error ? error : new Error(errorText(error)));
+        return;
+      }
       outgoing.once('response', answered);
       outgoing.on('error', (error) => {
         // A kept connection that the other side has closed; after all of those a new one is made.
@@ -90,6 +99,7 @@ export function forwardExchange(request: ApiRequest, response: ApiResponse, forw
         else reject(failure(error));
       });
       if (repeatable) outgoing.end();
+      else if (body) outgoing.end(body);
       else request.pipe(outgoing);
     };
     attempt();
@@ -125,7 +135,7 @@ export function tunnelExchange(socket: Duplex, head: Buffer, { open, failure }: 
       socket.write(rawHead(answer, answer.statusCode ?? 502));
       pipeline(answer, socket, () => resolve());
     });
-    outgoing.once('error', (error) => reject(failure(error)));
+    outgoing.on('error', (error) => reject(failure(error)));
     outgoing.end();
   });
 }

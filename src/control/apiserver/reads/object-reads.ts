@@ -275,7 +275,8 @@ export class ObjectReads {
       const items = await this.selectAll(resource, request.selection);
       return this.page(items, revision, after(items), request, token.rv === -1 ? clock.nowMs() : token.at);
     }
-    if (clock.nowMs() - token.at <= this.limits.snapshotTtlMs) {
+    const isRecent = clock.nowMs() - token.at <= this.limits.snapshotTtlMs;
+    if (isRecent && !this.isRecreatedSince(request.selection.namespace, token.rv)) {
       const snapshot = this.snapshots.get(`${token.rv} ${request.shape}`);
       const items = snapshot?.items ?? (await this.selectAt(resource, request.selection, token.rv));
       if (items) return this.page(items, token.rv, after(items), request, token.at);
@@ -289,12 +290,38 @@ export class ObjectReads {
     throw new ExpiredContinuation(error, encodeToken({ rv: -1, start: token.start, at: 0 }));
   }
 
+  /**
+   * Whether a namespace has been deleted and created again since a revision. Reading from there would show the objects of the earlier
+   * namespace to the users of the present one, so that revision counts as expired.
+   */
+  isRecreatedSince(namespace: string | undefined, revision: Revision): boolean {
+    if (!namespace) return false;
+    const { store } = this.deps;
+    const present = store.get({ group: '', resource: 'namespaces', namespace: '', name: namespace });
+    if (!present || Number(present.metadata.resourceVersion) <= revision) return false;
+    let deleted = false;
+    try {
+      // What is in the history is delivered before `watch` returns.
+      const end = store.watch('', 'namespaces', undefined, revision, {
+        onEvents: (events) =>
+          (deleted ||= events.some(({ type, key }) => type === 'DELETED' && key.name === namespace)),
+        onEnd: () => undefined,
+      });
+      end();
+    } catch (error) {
+      if (error instanceof RevisionGone) return true;
+      throw error;
+    }
+    return deleted;
+  }
+
   /** The selected objects as they were at an earlier revision; undefined when too much happened since. */
   private async selectAt(
     resource: ResourceRef,
     selection: Selection,
     revision: Revision,
   ): Promise<readonly KubeObject[] | undefined> {
+    if (this.isRecreatedSince(selection.namespace, revision)) return undefined;
     const view = viewOf(resource);
     let stored: readonly KubeObject[];
     try {
