@@ -40,12 +40,22 @@ export function dealHand(flow: string, { queues, handSize }: QueueSetOptions): n
   return [...hand];
 }
 
+/**
+ * The API accepts ten million queues and a hand of any size, but every request looks at its hand and at all queues. Beyond these
+ * bounds two flows practically never share a hand, so more would not isolate them better.
+ */
+const MAX_QUEUES = 1024;
+const MAX_HAND_SIZE = 32;
+
 export class QueueSet {
+  private readonly options: QueueSetOptions;
   private readonly queues: Queue[];
   private waitingCount = 0;
 
-  constructor(private readonly options: QueueSetOptions) {
-    this.queues = Array.from({ length: options.queues }, (_, index) => ({ index, waiting: [], used: 0, executing: 0 }));
+  constructor(options: QueueSetOptions) {
+    const queues = Math.min(options.queues, MAX_QUEUES);
+    this.options = { ...options, queues, handSize: Math.min(options.handSize, MAX_HAND_SIZE) };
+    this.queues = Array.from({ length: queues }, (_, index) => ({ index, waiting: [], used: 0, executing: 0 }));
   }
 
   get length(): number {

@@ -73,8 +73,10 @@ export function annotateNew(deployment: Deployment, replicaSet: ReplicaSet, revi
     annotations[REVISION] = String(revision);
     if (before !== undefined) {
       const history = [...(annotations[REVISION_HISTORY]?.split(',') ?? []), before].filter((entry) => entry !== '');
-      while (history.join(',').length > HISTORY_LIMIT) history.shift();
-      annotations[REVISION_HISTORY] = history.join(',');
+      // The oldest entries are dropped until the rest fits.
+      const text = `,${history.join(',')}`;
+      const cut = text.indexOf(',', text.length - HISTORY_LIMIT - 1);
+      annotations[REVISION_HISTORY] = cut < 0 ? '' : text.slice(cut + 1);
     }
   }
   replicaSet.metadata.annotations = annotations;

@@ -54,6 +54,9 @@ interface Member {
   readonly pod: Pod | undefined;
 }
 
+/** Pods created in one plan. Their arrival triggers the next plan. */
+const MAX_CREATIONS = 500;
+
 const isTerminating = ({ metadata }: Pod) => metadata.deletionTimestamp !== undefined;
 const isRunningAndReady = (pod: Pod) => pod.status?.phase === 'Running' && isPodReady(pod);
 const isHealthy = (pod: Pod | undefined): boolean => pod !== undefined && isRunningAndReady(pod) && !isTerminating(pod);
@@ -77,14 +80,13 @@ function planPods(input: PlanInput): Action[] {
   const { set, pods } = input;
   const byOrdinal = new Map(pods.map((pod) => [ordinalOf(set, pod.metadata.name), pod]));
   const start = startOf(set);
-  const members = Array.from({ length: wished(set) }, (_, i): Member => ({
-    ordinal: start + i,
-    pod: byOrdinal.get(start + i),
-  }));
-  const condemned = [...byOrdinal]
+  const end = start + wished(set);
+  const existing = [...byOrdinal]
     .flatMap(([ordinal, pod]) => (ordinal === undefined ? [] : [{ ordinal, pod }]))
-    .filter(({ ordinal }) => ordinal < start || ordinal >= start + members.length)
-    .sort((a, b) => b.ordinal - a.ordinal);
+    .sort((a, b) => a.ordinal - b.ordinal);
+  const isMember = ({ ordinal }: Member) => ordinal >= start && ordinal < end;
+  const members = withMissing(existing.filter(isMember), start, end);
+  const condemned = existing.filter((one) => !isMember(one)).toReversed();
   const actions: Action[] = [];
   if (
     keepMembers(input, members, actions) === 'go on' &&
@@ -93,6 +95,23 @@ function planPods(input: PlanInput): Action[] {
     rollOut(input, members, actions);
   }
   return actions;
+}
+
+/**
+ * The existing members and the missing ones, by ordinal. After {@link MAX_CREATIONS} missing ones, a gap is represented by its last
+ * ordinal alone, so that the list grows with the pods and not with `spec.replicas`.
+ */
+function withMissing(existing: readonly Member[], start: number, end: number): Member[] {
+  const members: Member[] = [];
+  let next = start;
+  let left = MAX_CREATIONS;
+  for (const member of [...existing, { ordinal: end, pod: undefined }]) {
+    for (; next < member.ordinal && left > 0; left--) members.push({ ordinal: next++, pod: undefined });
+    if (next < member.ordinal) members.push({ ordinal: member.ordinal - 1, pod: undefined });
+    if (member.pod) members.push(member);
+    next = member.ordinal + 1;
+  }
+  return members;
 }
 
 type Progress = 'go on' | 'wait';
@@ -107,8 +126,10 @@ function keepMembers(input: PlanInput, members: readonly Member[], actions: Acti
   const { set } = input;
   const ordered = isOrdered(set);
   let progress: Progress = 'go on';
+  let creations = 0;
   for (const { ordinal, pod } of members) {
     if (!pod) {
+      if (++creations > MAX_CREATIONS) continue;
       const { name, template } = revisionFor(input, ordinal);
       actions.push({ type: 'create', pod: podOf(set, template, name, ordinal), ordinal });
       if (ordered) return 'wait';
@@ -168,8 +189,8 @@ function removeCondemned(
 function rollOut({ set, update }: PlanInput, members: readonly Member[], actions: Action[]): void {
   const strategy = set.spec?.updateStrategy;
   if (strategy?.type === 'OnDelete') return;
-  const partition = strategy?.rollingUpdate?.partition ?? 0;
-  for (const { ordinal, pod } of members.slice(partition).toReversed()) {
+  const lowest = startOf(set) + (strategy?.rollingUpdate?.partition ?? 0);
+  for (const { ordinal, pod } of members.filter((member) => member.ordinal >= lowest).toReversed()) {
     if (pod && revisionOf(pod) !== update.name && !isTerminating(pod)) {
       actions.push({ type: 'delete', pod, ordinal, why: 'outdated' });
       return;

@@ -5,6 +5,7 @@ import { CONTROLLERREVISIONS, EVENTS, PODS, STATEFULSETS } from '../../../../../
 import type { ControllerRevision, StatefulSet, StatefulSetSpec } from '../../../../../src/api/types/apps-v1.js';
 import type { Event, PersistentVolumeClaim, Pod } from '../../../../../src/api/types/core-v1.js';
 import { statefulSetController } from '../../../../../src/control/controllers/statefulset/controller.js';
+import { plan } from '../../../../../src/control/controllers/statefulset/plan.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../../../src/control/controllers/volumeprotection/controller.js';
 import { endTerminating, harness, runPod, template, type Harness } from '../harness.js';
 
@@ -55,6 +56,21 @@ describe('StatefulSet controller', () => {
     await h.run(statefulSetController(h));
   });
   afterEach(() => h.stop());
+
+  it('takes no more work for two billion replicas than for the pods that exist', async () => {
+    await h.client.create(STATEFULSETS, statefulSet(2_000_000_000));
+    await h.clock.advance(50);
+    assert.deepEqual(names(h), ['web-0']);
+
+    const set = statefulSet(2_000_000_000, { podManagementPolicy: 'Parallel', ordinals: { start: 7 } });
+    const revision = { name: 'new', template: template() };
+    const outdated: Pod = { metadata: { name: 'web-1000000' }, status: { phase: 'Running' } };
+    const input = { set, pods: [outdated], current: revision, update: revision, collisionCount: 0, nowMs: 0 };
+    const { actions } = plan(input);
+    const created = actions.filter(({ type }) => type === 'create').map(({ ordinal }) => ordinal);
+    assert.deepEqual([created.length, created[0], created.at(-1)], [500, 7, 506]);
+    assert.ok(!actions.some(({ type }) => type === 'delete'), 'the update waits for the higher ordinals');
+  });
 
   it('makes members one by one, each with its identity, and goes down in reverse', async () => {
     await h.client.create(STATEFULSETS, statefulSet(3));
