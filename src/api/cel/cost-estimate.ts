@@ -2,9 +2,18 @@
  * The most that an expression can cost on any value that its schema lets through, without running it: what definitions are refused
  * by whose rules could hold up the server. Counts as cel-go's checker does, comprehensions as what their macros expand to.
  */
-import { bounded, estimateCall, MOST, sizeOf, type Estimate, type Place, type Size } from './cost-functions.js';
+import {
+  bounded,
+  estimateCall,
+  MOST,
+  SCALARS,
+  sizeOf,
+  type Estimate,
+  type Place,
+  type Size,
+} from './cost-functions.js';
 import type { SizedType } from './cost-sizes.js';
-import type { FunctionRegistry } from './functions.js';
+import type { FunctionRegistry, Overload } from './functions.js';
 import type { Expr } from './syntax.js';
 import { assignable, DYN, type CelType } from './types.js';
 import type { Value } from './values.js';
@@ -174,8 +183,22 @@ class CostEstimator {
         params.every((param, i) => assignable(param, operands[i]?.type ?? DYN, new Map())),
     );
     const { cost, size } = estimateCall(full, { target, args, exprs, overloads });
-    return { cost: bounded(operands.reduce((sum, operand) => sum + operand.cost, cost)), type, size };
+    return {
+      cost: bounded(operands.reduce((sum, operand) => sum + operand.cost, cost)),
+      type: narrowed(type, overloads),
+      size,
+    };
   }
+}
+
+/**
+ * The compiler types `sum()`, `min()` and `max()` as dyn, because their overload for `list<dyn>` fits every list. Kubernetes gives them
+ * the item's type. The estimate needs that type: `dyn + dyn` could be the concatenation of two strings of any length.
+ */
+function narrowed(type: CelType, overloads: readonly Overload[]): CelType {
+  if (type.kind !== 'dyn') return type;
+  const [first, ...rest] = overloads.map(({ result }) => result).filter(({ kind }) => kind !== 'dyn');
+  return first && SCALARS.has(first.kind) && rest.every(({ kind }) => kind === first.kind) ? first : type;
 }
 
 const qualifier = (expr: Expr): string =>

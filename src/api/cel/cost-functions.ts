@@ -54,7 +54,7 @@ export const bounded = (cost: number): number => Math.min(MOST, cost);
 const steps = (amount: number, factor: number) => bounded(Math.ceil(amount * factor));
 const times = (a: number, b: number) => (a === 0 || b === 0 ? 0 : bounded(a * b));
 
-const SCALARS = new Set(['bool', 'double', 'duration', 'int', 'timestamp', 'uint']);
+export const SCALARS = new Set(['bool', 'double', 'duration', 'int', 'timestamp', 'uint']);
 const UNKNOWN: Size = { min: 0, max: MOST };
 const ONE: CallEstimate = { cost: 1 };
 

@@ -39,7 +39,13 @@ const required: BoundedSchema = {
 
 type Row = readonly [rule: string, schema: Bounded, unbounded: number, max: number, bounded: number];
 
+const twoLists = (item: string) => object({ a: array(plain(item)), b: array(plain(item)) });
+
 const ROWS: readonly Row[] = [
+  ['self.a.sum() + self.b.sum() < 100', twoLists('integer'), 3145732, 10, 26],
+  ['self.a.min() + self.b.max() < 1.5', twoLists('number'), 3145732, 10, 26],
+  ['self.a.sum() + self.b.max() + self.b.min() == 1', twoLists('integer'), 4718598, 10, 39],
+  ["self.a.sum() + self.b.sum() < duration('1h')", twoLists('duration'), 1572869, 10, 27],
   ['self.all(x, true)', array(plain('number')), 4718591, 10, 32],
   ['self.all(x, true)', array(plain('string')), 3145727, 20, 62],
   ['self.all(x, true)', array(plain('boolean')), 1887437, 5, 17],
