@@ -2,6 +2,7 @@
  * Cron schedules as CronJobs write them: five fields (`minute hour day-of-month month day-of-week`), names of months and
  * days, steps, and the descriptors `@hourly`, `@every 90s` and so on. Error texts are those users of Kubernetes know.
  */
+import { durationNanos } from './duration.js';
 
 /** Why a text is no schedule. */
 export class CronError extends Error {
@@ -49,7 +50,7 @@ const DESCRIPTORS: Readonly<Record<string, string>> = {
 
 function numberOf(text: string, { names }: Bounds): number {
   const name = names?.[text.toLowerCase()];
-  if (name !== undefined) return name;
+  if (typeof name === 'number') return name;
   if (/^-[0-9]+$/.test(text)) throw new CronError(`negative number (${text}) not allowed: ${text}`);
   if (!/^\+?[0-9]+$/.test(text)) {
     throw new CronError(
@@ -100,28 +101,16 @@ function fieldOf(text: string, bounds: Bounds): { values: ReadonlySet<number>; s
   return { values, star };
 }
 
-const UNITS: Readonly<Record<string, number>> = { ns: 1e-9, us: 1e-6, µs: 1e-6, ms: 1e-3, s: 1, m: 60, h: 3600 };
-
-/** Seconds of a Go duration; undefined for what is none. */
-function durationSeconds(text: string): number | undefined {
-  if (!/^[+-]?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|ms|s|m|h))+$/.test(text)) return undefined;
-  let total = 0;
-  for (const [, amount = '', unit = ''] of text.matchAll(/([0-9]*\.?[0-9]*)(ns|us|µs|ms|s|m|h)/g)) {
-    total += Number(amount) * (UNITS[unit] ?? 0);
-  }
-  return text.startsWith('-') ? -total : total;
-}
-
 function described(text: string): CronSchedule {
   const fields = DESCRIPTORS[text];
   if (fields !== undefined) return parseCron(fields);
   if (text.startsWith('@every ')) {
     const duration = text.slice('@every '.length);
-    const seconds = durationSeconds(duration);
-    if (seconds === undefined) {
+    const nanos = durationNanos(duration);
+    if (nanos === undefined) {
       throw new CronError(`failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`);
     }
-    return { kind: 'every', seconds: Math.max(1, Math.trunc(seconds)) };
+    return { kind: 'every', seconds: Math.max(1, Math.trunc(nanos / 1e9)) };
   }
   throw new CronError(`unrecognized descriptor: ${text}`);
 }

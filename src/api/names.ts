@@ -12,16 +12,15 @@ const CONFIG_KEY = '[-._a-zA-Z0-9]+';
 const HTTP_HEADER = '[-A-Za-z0-9]+';
 const C_IDENTIFIER = '[A-Za-z_][A-Za-z0-9_]*';
 
-const whole = (pattern: string) => new RegExp(`^(?:${pattern})$`);
-const DNS1123_LABEL_RE = whole(DNS1123_LABEL);
-const DNS1123_SUBDOMAIN_RE = whole(DNS1123_SUBDOMAIN);
-const DNS1035_LABEL_RE = whole(DNS1035_LABEL);
-const WILDCARD_SUBDOMAIN_RE = whole(`\\*\\.${DNS1123_SUBDOMAIN}`);
-const QUALIFIED_NAME_RE = whole(QUALIFIED_NAME);
-const LABEL_VALUE_RE = whole(LABEL_VALUE);
-const CONFIG_KEY_RE = whole(CONFIG_KEY);
-const HTTP_HEADER_RE = whole(HTTP_HEADER);
-const C_IDENTIFIER_RE = whole(C_IDENTIFIER);
+const DNS1123_LABEL_RE = new RegExp(`^${DNS1123_LABEL}$`);
+const DNS1123_SUBDOMAIN_RE = new RegExp(`^${DNS1123_SUBDOMAIN}$`);
+const DNS1035_LABEL_RE = new RegExp(`^${DNS1035_LABEL}$`);
+const WILDCARD_SUBDOMAIN_RE = new RegExp(`^\\*\\.${DNS1123_SUBDOMAIN}$`);
+const QUALIFIED_NAME_RE = new RegExp(`^${QUALIFIED_NAME}$`);
+const LABEL_VALUE_RE = new RegExp(`^${LABEL_VALUE}$`);
+const CONFIG_KEY_RE = new RegExp(`^${CONFIG_KEY}$`);
+const HTTP_HEADER_RE = new RegExp(`^${HTTP_HEADER}$`);
+const C_IDENTIFIER_RE = new RegExp(`^${C_IDENTIFIER}$`);
 
 export type NameCheck = (value: string) => string[];
 

@@ -78,7 +78,7 @@ export function parseManifests(text: string, source: string): Manifest[] {
 }
 
 /** Documents are parted by lines that begin with `---`, as kubectl does it. */
-const documentsOf = (text: string): string[] => text.split(/^---[^\n]*(?:\n|$)/m).filter((part) => part.trim() !== '');
+const documentsOf = (text: string): string[] => text.split(/^---[^\n]*\n?/m).filter((part) => part.trim() !== '');
 
 function parseDocument(text: string, source: string): unknown {
   let parsed: ParsedBody;
@@ -91,7 +91,7 @@ function parseDocument(text: string, source: string): unknown {
   }
   const [duplicate] = parsed.duplicates;
   if (duplicate !== undefined) {
-    throw new CliError(`error parsing ${source}: ${duplicate.replaceAll(/\s*\n\s*/g, ' ')}`);
+    throw new CliError(`error parsing ${source}: ${duplicate.replaceAll(/\n\s*/g, ' ')}`);
   }
   return parsed.value;
 }

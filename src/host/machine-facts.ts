@@ -50,7 +50,7 @@ async function hardwareId(): Promise<string> {
 
 /** As the kubelet does: the distribution's pretty name (os-release(5)). */
 function osImageOf(osRelease: string): string {
-  return /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1] ?? 'Linux';
+  return /^PRETTY_NAME="?([^"\n]*)/m.exec(osRelease)?.[1] ?? 'Linux';
 }
 
 async function readText(path: string): Promise<string> {

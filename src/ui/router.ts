@@ -31,7 +31,7 @@ export class Router {
   /** @param onToken gets the token of an address that signs in, which then disappears from it */
   constructor(onToken: (token: string) => void) {
     const follow = () => {
-      const [, token, rest = ''] = /^#token=([^&]+)&?(.*)$/.exec(location.hash) ?? [];
+      const [, token, rest = ''] = /^#token=([^&]+)&?(.*)/.exec(location.hash) ?? [];
       if (token !== undefined) {
         onToken(decoded(token));
         history.replaceState(null, '', `#${rest === '' ? '/' : rest}`);

@@ -283,14 +283,19 @@ export function formatDuration({ ns }: CelDuration): string {
 const decimal = (ns: bigint): string => {
   const fraction = String(ns % SECOND)
     .padStart(9, '0')
-    .replace(/0+$/, '');
+    .replace(/0{1,9}$/, '');
   return `${ns / SECOND}${fraction === '' ? '' : `.${fraction}`}`;
 };
 
 export function formatTimestamp({ ns }: CelTimestamp): string {
   const seconds = ns >= 0n ? ns / SECOND : -((-ns + SECOND - 1n) / SECOND);
   const rest = ns - seconds * SECOND;
-  const fraction = rest === 0n ? '' : `.${String(rest).padStart(9, '0').replace(/0+$/, '')}`;
+  const fraction =
+    rest === 0n
+      ? ''
+      : `.${String(rest)
+          .padStart(9, '0')
+          .replace(/0{1,9}$/, '')}`;
   return `${isoSeconds(seconds)}${fraction}Z`;
 }
 

@@ -40,9 +40,6 @@ function isUri(text: string): boolean {
   }
 }
 
-const uuid = (version: string) =>
-  matching(new RegExp(`^[0-9a-f]{8}-?[0-9a-f]{4}-?${version}[0-9a-f]{3}-?[0-9a-f]{4}-?[0-9a-f]{12}$`, 'i'));
-
 function luhn(text: string): boolean {
   const digits = text.replace(/[^0-9]/g, '');
   if (!/^[0-9 -]{13,19}$/.test(text)) return false;
@@ -80,8 +77,8 @@ const FORMATS: Readonly<Record<string, Check>> = {
   ipv6: isIPv6,
   cidr: isCidr,
   mac: matching(/^(?:[0-9a-fA-F]{2}[:-]){5,19}[0-9a-fA-F]{2}$|^(?:[0-9a-fA-F]{4}\.){2,9}[0-9a-fA-F]{4}$/),
-  uuid: uuid('[0-9a-f]'),
-  uuid3: uuid('3'),
+  uuid: matching(/^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i),
+  uuid3: matching(/^[0-9a-f]{8}-?[0-9a-f]{4}-?3[0-9a-f]{3}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i),
   uuid4: matching(/^[0-9a-f]{8}-?[0-9a-f]{4}-?4[0-9a-f]{3}-?[89ab][0-9a-f]{3}-?[0-9a-f]{12}$/i),
   uuid5: matching(/^[0-9a-f]{8}-?[0-9a-f]{4}-?5[0-9a-f]{3}-?[89ab][0-9a-f]{3}-?[0-9a-f]{12}$/i),
   isbn: (text) => isbn10(text) || isbn13(text),
@@ -97,7 +94,7 @@ const FORMATS: Readonly<Record<string, Check>> = {
   byte: matching(/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/),
   password: () => true,
   date: isoDate,
-  duration: matching(new RegExp(`^[+-]?(?:0|(?:(?:\\d+\\.?\\d*|\\.\\d+)\\s*${DURATION_UNITS}\\s*)+)$`)),
+  duration: matching(new RegExp(`^[+-]?(?:0|(?:(?:\\d+(?:\\.\\d*)?|\\.\\d+)\\s*${DURATION_UNITS}\\s*)+)$`)),
   datetime: isDateTime,
 };
 

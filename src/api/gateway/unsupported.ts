@@ -46,6 +46,7 @@ const valueMatches = (match: { headers?: ValueMatch[]; queryParams?: ValueMatch[
 
 function isRegex(text: string): boolean {
   try {
+    // regex-exempt: only the syntax is checked; the pattern is never run here.
     return new RegExp(text) instanceof RegExp;
   } catch {
     return false;

@@ -4,6 +4,7 @@
  * of writers when it is first met; an object is then walked once, by that table.
  */
 import type protobuf from 'protobufjs';
+import { durationNanos } from '../duration.js';
 import { loadMessages, MACHINERY, MAGIC, META, type MessageField, type Messages } from './messages.js';
 import { ReverseWriter } from './reverse-writer.js';
 
@@ -68,16 +69,7 @@ function timeMessage(to: ReverseWriter, text: unknown, digits: 0 | 6): void {
   numberField(to, 1, Math.floor(ms / 1000));
 }
 
-const UNIT_NANOS: Readonly<Record<string, number>> = { h: 3.6e12, m: 6e10, s: 1e9, ms: 1e6, us: 1e3, µs: 1e3, ns: 1 };
-
-/** Go's text of a duration in nanoseconds. */
-function nanosOf(text: string): number {
-  let nanos = 0;
-  for (const [, count = '0', unit = 's'] of text.matchAll(/([\d.]+)(h|ms|m|s|us|µs|ns)/g)) {
-    nanos += Number(count) * (UNIT_NANOS[unit] ?? 0);
-  }
-  return Math.round(text.startsWith('-') ? -nanos : nanos);
-}
+const nanosOf = (text: string): number => durationNanos(text) ?? 0;
 
 function intOrStringMessage(to: ReverseWriter, value: unknown = 0): void {
   const text = typeof value === 'string';

@@ -10,7 +10,7 @@ export const ALL = '*';
 /** Whether a rule's path is the other one, or ends in `*` and begins it. */
 export function pathCovers(pattern: string, path: string): boolean {
   if (pattern === ALL || pattern === path) return true;
-  return pattern.endsWith('*') && path.startsWith(pattern.replace(/\*+$/, ''));
+  return pattern.endsWith('*') && path.startsWith(pattern.replace(/(?<!\*)\*+$/, ''));
 }
 
 /** A rule as its single permissions. */

@@ -11,7 +11,7 @@ interface Placed {
 type Items = readonly { readonly path: string }[] | undefined;
 
 const placed = (items: Items, source = ''): Placed[] =>
-  (items ?? []).map(({ path }) => ({ path: path.replace(/\/+$/, ''), source }));
+  (items ?? []).map(({ path }) => ({ path: path.replace(/(?<!\/)\/+$/, ''), source }));
 const shown = ({ path, source }: Placed) => (source === '' ? `"${path}"` : `"${path}" (${source})`);
 const overlap = (a: string, b: string) => `${a}/`.startsWith(`${b}/`) || `${b}/`.startsWith(`${a}/`);
 

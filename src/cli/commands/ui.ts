@@ -36,5 +36,5 @@ async function addressOf(flags: Flags, context: CliContext): Promise<string> {
   const announced = peers.find(({ name }) => name === self)?.url;
   const base = flags.server ?? announced ?? server;
   const token = own ?? (await connection.json<{ token: string }>({ method: 'POST', path: '/skein/v1/sessions' })).token;
-  return `${base.replace(/\/+$/, '')}/ui/#token=${encodeURIComponent(token)}`;
+  return `${base.replace(/(?<!\/)\/+$/, '')}/ui/#token=${encodeURIComponent(token)}`;
 }

@@ -203,7 +203,7 @@ const sumOf = async (file: string): Promise<string> => {
 /** A file as it is; a version from the folder of releases that SKEIN_URL names. */
 async function openRelease(release: string, folder: string, context: CliContext): Promise<Archive> {
   if (existsSync(release)) return { file: release, hash: await sumOf(release) };
-  if (!/^v?\d+\.\d+\.\d+[-.\w]*$/.test(release))
+  if (!/^v?\d+\.\d+\.\d[-.\w]*$/.test(release))
     throw new UsageError(`there is no file ${release}, and it is no version such as 0.2.0`);
   const base = context.env['SKEIN_URL'];
   if (!base)

@@ -75,8 +75,8 @@ export function labelOf(key: string): string {
   const words = key
     .replaceAll(/([a-z0-9])([A-Z])/g, '$1 $2')
     // The last capital of several begins a word, unless only a plural's "s" follows.
-    .replaceAll(/([A-Z]+)([A-Z][a-z])(?!$)/g, '$1 $2')
-    .replaceAll(/([A-Z]+)([A-Z](?!s$)[a-z])$/g, '$1 $2');
+    .replaceAll(/([A-Z])([A-Z][a-z])(?!$)/g, '$1 $2')
+    .replaceAll(/([A-Z])([A-Z](?!s$)[a-z])$/g, '$1 $2');
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 

@@ -19,19 +19,21 @@ export async function environmentOf(
   const namespace = pod.metadata.namespace ?? 'default';
   const services = await serviceVariables(pod, objects);
   const result = new Map<string, string>();
+  const spend = sizeBudget();
+  const set = (name: string, value: string) => result.set(spend(name), spend(value));
   for (const source of spec.envFrom ?? []) {
     const { configMapRef, secretRef, prefix = '' } = source;
     if (configMapRef) {
       const name = configMapRef.name ?? '';
       const map = await objects.configMap(namespace, name);
       if (!map && configMapRef.optional !== true) throw new ContainerConfigError(`configmap "${name}" not found`);
-      for (const [key, value] of Object.entries(map?.data ?? {})) result.set(prefix + key, value);
+      for (const [key, value] of Object.entries(map?.data ?? {})) set(prefix + key, value);
     }
     if (secretRef) {
       const name = secretRef.name ?? '';
       const secret = await objects.secret(namespace, name);
       if (!secret && secretRef.optional !== true) throw new ContainerConfigError(`secret "${name}" not found`);
-      for (const [key, value] of Object.entries(secret?.data ?? {})) result.set(prefix + key, decoded(value));
+      for (const [key, value] of Object.entries(secret?.data ?? {})) set(prefix + key, decoded(value));
     }
   }
   const lookup = (name: string) => result.get(name) ?? services.get(name);
@@ -39,7 +41,7 @@ export async function environmentOf(
     const value = variable.valueFrom
       ? await valueFrom(variable, { pod, spec, namespace, objects, facts })
       : expand(variable.value ?? '', lookup);
-    if (value !== undefined) result.set(variable.name, value);
+    if (value !== undefined) set(variable.name, value);
   }
   for (const [name, value] of services) if (!result.has(name)) result.set(name, value);
   return [...result];
@@ -85,11 +87,36 @@ async function valueFrom({ valueFrom: from }: EnvVar, context: Context): Promise
 
 const decoded = (value: string) => Buffer.from(value, 'base64').toString('utf8');
 
+type Lookup = (name: string) => string | undefined;
+
 /** `$(NAME)` becomes the variable's value, `$$` a dollar; what is not known stays as written. */
-export function expand(text: string, lookup: (name: string) => string | undefined): string {
-  return text.replace(/\$\$|\$\(([^)]*)\)/g, (whole, name: string | undefined) =>
-    name === undefined ? '$' : (lookup(name) ?? whole),
-  );
+export function expand(text: string, lookup: Lookup): string {
+  const spend = sizeBudget();
+  return text.replace(/\$\$|\$\(([^)]*)(\)?)/g, (whole, name: string | undefined, closed: string) => {
+    if (name === undefined) return '$';
+    return closed ? spend(lookup(name) ?? whole) : whole.split('$$').join('$');
+  });
+}
+
+/** A container's command or arguments, expanded. */
+export function expandAll(words: readonly string[], env: Environment): string[] {
+  const values = new Map(env);
+  const spend = sizeBudget();
+  return words.map((word) => spend(expand(word, (name) => values.get(name))));
+}
+
+/** Linux starts no program whose arguments and environment exceed 6 MiB. References to variables can multiply far beyond that. */
+const MAX_CHARACTERS = 6 * 1024 * 1024;
+
+/** Counts the texts that pass through it, and throws once they are too long together. */
+function sizeBudget(): (text: string) => string {
+  let left = MAX_CHARACTERS;
+  return (text) => {
+    // The kernel also counts a pointer for each.
+    left -= text.length + 8;
+    if (left < 0) throw new ContainerConfigError('the environment variables or arguments exceed 6 MiB');
+    return text;
+  };
 }
 
 /** `<NAME>_SERVICE_HOST` and its kin, for the API's own service always and for the namespace's unless unwished. */

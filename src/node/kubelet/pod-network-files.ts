@@ -23,7 +23,7 @@ const MAX_KERNEL_HOSTNAME = 64;
 
 export function hostnameOf(pod: Pod, nodeName: string): string {
   if (pod.spec?.hostNetwork) return nodeName;
-  return (pod.spec?.hostname ?? pod.metadata.name ?? '').slice(0, MAX_HOSTNAME).replace(/[-.]+$/, '');
+  return (pod.spec?.hostname ?? pod.metadata.name ?? '').slice(0, MAX_HOSTNAME).replace(/(?<![-.])[-.]+$/, '');
 }
 
 export function domainOf(pod: Pod, clusterDomain: string): string {

@@ -12,6 +12,8 @@ export interface RegistryAuth {
 }
 
 const DOCKER_HUB = 'docker.io';
+/** Characters in one part of a host name (RFC 1035). */
+const MAX_LABEL = 63;
 
 interface Place {
   readonly host: string;
@@ -60,28 +62,40 @@ function matches(pattern: Place, image: Place): boolean {
   return wanted.every((part, index) => glob(part, parts[index] ?? ''));
 }
 
-/** `*` stands for any characters of one part, `?` for one. */
+/**
+ * `*` matches any characters of one part, `?` one character. A part of a host name has at most 63 characters, and only the last `*` is
+ * ever retried, so the time is linear in the pattern.
+ */
 function glob(pattern: string, text: string): boolean {
-  const source = pattern.replace(/[^*?]+/g, (plain) => plain.replace(/[\\^$.+()[\]{}|]/g, '\\$&'));
-  return new RegExp(`^${source.replace(/\*+/g, '.*').replaceAll('?', '.')}$`).test(text);
+  let [at, next] = [0, 0];
+  let star: { next: number; at: number } | undefined;
+  while (at < text.length) {
+    if (pattern[next] === '*') star = { next: ++next, at };
+    else if (pattern[next] === '?' || pattern[next] === text[at]) [at, next] = [at + 1, next + 1];
+    else if (star && text.length <= MAX_LABEL) [at, next] = [++star.at, star.next];
+    else return false;
+  }
+  return /^\**$/.test(pattern.slice(next));
 }
 
-type Entry = { readonly auth?: string; readonly username?: string; readonly password?: string };
+const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
 
-function entriesOf({ data = {} }: Secret): Readonly<Record<string, Entry>> {
+function entriesOf({ data = {} }: Secret): Readonly<Record<string, unknown>> {
   const text = data['.dockerconfigjson'] ?? data['.dockercfg'];
   if (text === undefined) return {};
   try {
-    const parsed = JSON.parse(Buffer.from(text, 'base64').toString('utf8')) as { auths?: Record<string, Entry> };
-    return data['.dockerconfigjson'] === undefined ? (parsed as Record<string, Entry>) : (parsed.auths ?? {});
+    const parsed = fieldsOf(JSON.parse(Buffer.from(text, 'base64').toString('utf8')));
+    return data['.dockerconfigjson'] === undefined ? parsed : fieldsOf(parsed['auths']);
   } catch {
     return {};
   }
 }
 
-function authOf({ auth, username, password }: Entry): RegistryAuth | undefined {
-  if (username !== undefined && password !== undefined) return { username, password };
-  const [user, ...rest] = Buffer.from(auth ?? '', 'base64')
+function authOf(entry: unknown): RegistryAuth | undefined {
+  const { auth, username, password } = fieldsOf(entry);
+  if (typeof username === 'string' && typeof password === 'string') return { username, password };
+  const [user, ...rest] = Buffer.from(typeof auth === 'string' ? auth : '', 'base64')
     .toString('utf8')
     .split(':');
   return user && rest.length > 0 ? { username: user, password: rest.join(':') } : undefined;

@@ -7,7 +7,7 @@ export interface PatchStep {
 }
 
 function stepsOf(path: string): string[] {
-  return [...path.matchAll(/\[([^\]]*)\]|([^.[\]]+)/g)].map(([, bracket, plain]) => bracket ?? plain ?? '');
+  return [...path.matchAll(/\[([^\]]*)\]?|([^.[\]]+)/g)].map(([, bracket, plain]) => bracket ?? plain ?? '');
 }
 
 const escaped = (step: string) => step.replaceAll('~', '~0').replaceAll('/', '~1');

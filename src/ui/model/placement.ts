@@ -24,7 +24,7 @@ const REASONS: readonly Reason[] = [
     wayOut: 'Uncordon a node.',
   },
   {
-    sign: /untolerated taint \{([^:}]+)(?:: ([^}]*))?\}/,
+    sign: /untolerated taint \{([^:{}]+)(?:: ([^{}]*))?\}/,
     why: ([, key = '']) =>
       /unreachable|not-ready/.test(key)
         ? 'they do not answer'
@@ -76,7 +76,7 @@ const REASONS: readonly Reason[] = [
 ];
 
 export function placementFinding(message: string, pod: Pod): { readonly why: string; readonly wayOut: string } {
-  const [, free, all] = /(\d+)\/(\d+) nodes are available/.exec(message) ?? [];
+  const [, free, all] = /\b(\d+)\/(\d+) nodes are available/.exec(message) ?? [];
   if (all === '0' || /no nodes available/.test(message))
     return { why: 'There is no node.', wayOut: 'Add a machine: `skein token create`, then `skein install --join`.' };
   const parts = message.replace(/^[^:]*: /, '').split(/, (?=\d)|\. preemption/);

@@ -46,9 +46,9 @@ export interface Fullness {
 /** By the name of the claim, from `kubelet_volume_stats_*` in a node's metrics. */
 export function claimsFullness(metrics: string, namespace: string): ReadonlyMap<string, Fullness> {
   const found = new Map<string, Fullness>();
-  const line = /^kubelet_volume_stats_(used|capacity)_bytes\{([^}]*)\} (\S+)/gm;
+  const line = /^kubelet_volume_stats_(used|capacity)_bytes\{(.*)\} (\S+)/gm;
   for (const [, which, labels = '', value] of metrics.matchAll(line)) {
-    const label = (name: string) => new RegExp(`(?:^|,)${name}="([^"]*)"`).exec(labels)?.[1];
+    const label = (name: string) => `,${labels}`.split(`,${name}="`)[1]?.split('"')[0];
     const claim = label('persistentvolumeclaim');
     if (claim === undefined || label('namespace') !== namespace) continue;
     const known = found.get(claim) ?? { usedBytes: 0, capacityBytes: 0 };

@@ -147,7 +147,7 @@ class UrlValue extends CelOpaque {
   }
 }
 
-const URL_PARTS = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:[^/?#@]*@)?([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#.*)?$/;
+const URL_PARTS = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:[^/?#@]*@)?([^/?#]*))?([^?#]*)(?:\?([^#]*))?/;
 
 /** Go's `url.ParseRequestURI`: absolute, or a path that begins with a slash. */
 function parseUrl(text: string): UrlValue | undefined {
@@ -158,7 +158,7 @@ function parseUrl(text: string): UrlValue | undefined {
   const [, scheme = '', host = '', path = '', query = ''] = match;
   if (scheme === '' ? !text.startsWith('/') : host === '' && !path.startsWith('/') && path === '') return undefined;
   const port = /:(\d*)$/.exec(host)?.[1] ?? '';
-  if (/:[^\d\]]+$/.test(host) || /[\\^`{}|<>"]/.test(host)) return undefined;
+  if (/:(?::|[^\d\]:]+)$/.test(host) || /[\\^`{}|<>"]/.test(host)) return undefined;
   const hostname = host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
   return new UrlValue(text, {
     scheme: scheme.toLowerCase(),

@@ -3,6 +3,7 @@
  * and `custom.metrics.k8s.io` and `external.metrics.k8s.io`, for which an adapter has to be installed. All values are whole
  * thousandths.
  */
+import { durationNanos } from '../../../api/duration.js';
 import type { LabelSelector } from '../../../api/object.js';
 import { parseQuantity, QuantityError } from '../../../api/quantity.js';
 import { formatLabelSelector } from '../../../api/selectors/label.js';
@@ -65,16 +66,8 @@ function thousandths(value: unknown): number {
   throw new QuantityError(`no quantity: ${JSON.stringify(value)}`);
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1_000, ms: 1 };
-
 /** Milliseconds of a duration as Go writes it: `1m30s`. */
-export function goDurationMs(text: string): number {
-  let total = 0;
-  for (const [, amount = '', unit = ''] of text.matchAll(/([\d.]+)(h|ms|m|s)/g)) {
-    total += Number(amount) * (UNIT_MS[unit] ?? 0);
-  }
-  return total;
-}
+export const goDurationMs = (text: string): number => (durationNanos(text) ?? 0) / 1e6;
 
 /** A query, and nothing where there is nothing to ask for. */
 function query(parameters: Readonly<Record<string, string>>): string {

@@ -7,7 +7,7 @@ const ANNOTATION = 'snapshot.storage.kubernetes.io/deletion-secret';
 
 /** What is unknown stays, and makes it no name. */
 const filled = (template: string, values: ReadonlyMap<string, string | undefined>) =>
-  template.replaceAll(/\$\{([^}]*)\}/g, (whole, name: string) => values.get(name) ?? whole);
+  template.replaceAll(/\$\{([^${}]*)\}/g, (whole, name: string) => values.get(name) ?? whole);
 
 /** Annotations for the content; undefined when the class names no Secret; a text says what is wrong with the class. */
 export function secretAnnotations(

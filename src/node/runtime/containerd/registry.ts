@@ -89,7 +89,7 @@ export class Registry {
       `Basic ${Buffer.from(`${this.credentials.username}:${this.credentials.password}`).toString('base64')}`;
     if (/^basic/i.test(challenge)) return basic;
     const told = Object.fromEntries(
-      [...challenge.matchAll(/(\w+)="([^"]*)"/g)].map(([, name, value]) => [name, value]),
+      [...challenge.matchAll(/\b(\w+)="([^"]*)"/g)].map(([, name, value]) => [name, value]),
     );
     const realm = told['realm'];
     if (!/^bearer/i.test(challenge) || realm === undefined || !URL.canParse(realm)) return basic;

@@ -24,6 +24,12 @@ describe('credentials of registries', () => {
     assert.deepEqual(found('a.b.azurecr.io/web', '*.azurecr.io'), []);
   });
 
+  it('match many wildcards without backtracking', () => {
+    const image = `${'a'.repeat(60)}.example/app`;
+    assert.deepEqual(found(image, `${'*a'.repeat(30)}b.example`), []);
+    assert.equal(found(image, `${'*a'.repeat(30)}*.example`).length, 1);
+  });
+
   it('know Docker Hub by its older names', () => {
     const hub = 'https://index.docker.io/v1/';
     assert.deepEqual(found('busybox', hub, 'quay.io'), [hub]);
@@ -32,6 +38,10 @@ describe('credentials of registries', () => {
 
   it('count what cannot be read as none', () => {
     assert.deepEqual(registryAuths([{ metadata: {}, data: { '.dockerconfigjson': 'e30=' } }], 'busybox'), []);
+    for (const json of ['null', '{"busybox":null}', '{"docker.io":{"auth":1}}']) {
+      const data = { '.dockercfg': Buffer.from(json).toString('base64') };
+      assert.deepEqual(registryAuths([{ metadata: {}, data }], 'busybox'), []);
+    }
     assert.deepEqual(registryAuths([{ metadata: {}, data: { '.dockercfg': '!' } }], 'busybox'), []);
   });
 });

@@ -1,0 +1,1 @@
+export function complexityOf(regex: RegExp): 'linear' | 'polynomial' | 'exponential';

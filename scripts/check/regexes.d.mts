@@ -1,0 +1,1 @@
+export function regexProblems(source: string): { line: number; text: string; problem: string }[];
