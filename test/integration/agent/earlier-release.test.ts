@@ -1,12 +1,16 @@
-/** What a released build stored, opened by this one: `test/fixtures/format-N` is an agent's data directory and what was in it. */
+/**
+ * What released builds stored, opened by this one. Each folder of `test/fixtures/releases`, and of SKEIN_RELEASE_FIXTURES if that is
+ * set, has an agent's data directory and the objects that were in it.
+ */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
 import type { KubeObject } from '../../../src/api/object.js';
 import { connect } from '../../../src/cli/connection.js';
 import { ServedResources } from '../../../src/cli/resources.js';
@@ -16,7 +20,14 @@ import { eventually } from '../../e2e/harness/wait.js';
 
 const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
 const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
-const FIXTURE = fileURLToPath(new URL('../../fixtures/format-1/', import.meta.url));
+const FOLDERS = [
+  fileURLToPath(new URL('../../fixtures/releases/', import.meta.url)),
+  process.env['SKEIN_RELEASE_FIXTURES'],
+];
+/** By name: a release that is in both folders is opened once. */
+const FIXTURES = new Map(
+  FOLDERS.flatMap((folder) => (folder ? readdirSync(folder).map((name) => [name, join(folder, name)] as const) : [])),
+);
 /** On addresses of its own, so that other tests may have the default ports. */
 const ADDRESS = '127.81.0.1';
 
@@ -28,25 +39,30 @@ type Expected = Readonly<Record<string, unknown>> & {
 };
 
 /** Where something of what was stored is gone or changed. What controllers have added since is none of it. */
-function lacking(stored: unknown, found: unknown, path = ''): string[] {
+function lacking(stored: unknown, found: unknown, growingRules: boolean, path = ''): string[] {
   if (typeof stored !== 'object' || stored === null) {
     return stored === found ? [] : [`${path}: ${JSON.stringify(found)} instead of ${JSON.stringify(stored)}`];
+  }
+  // A new release adds rules to the default roles.
+  if (Array.isArray(stored) && path === '.rules' && growingRules) {
+    const present = (found as unknown[] | undefined) ?? [];
+    const gone = stored.filter((rule) => !present.some((other) => isDeepStrictEqual(rule, other)));
+    return gone.map((rule) => `${path}: lacks ${JSON.stringify(rule)}`);
   }
   if (Array.isArray(stored) && (found as unknown[] | undefined)?.length !== stored.length)
     return [`${path}: another length`];
   return Object.entries(stored).flatMap(([key, value]) =>
-    lacking(value, (found as Record<string, unknown> | undefined)?.[key], `${path}.${key}`),
+    lacking(value, (found as Record<string, unknown> | undefined)?.[key], growingRules, `${path}.${key}`),
   );
 }
 
-describe('the data directory of an earlier release', function () {
-  this.timeout(180_000);
+function opensEveryObject(fixture: string): void {
   let dir: string;
   let child: ChildProcess;
 
   before(async () => {
     dir = await mkdtemp(join(tmpdir(), 'skein-earlier-'));
-    await must('tar', ['-xzf', join(FIXTURE, 'data-dir.tar.gz'), '-C', dir]);
+    await must('tar', ['-xzf', join(fixture, 'data-dir.tar.gz'), '-C', dir]);
   });
   after(async () => {
     if (child.exitCode === null && child.signalCode === null) {
@@ -69,8 +85,8 @@ describe('the data directory of an earlier release', function () {
       assert.equal(child.exitCode, null, 'the agent ended');
       return ServedResources.discover(client.connection);
     });
-    const expected = JSON.parse(readFileSync(join(FIXTURE, 'expected.json'), 'utf8')) as Expected[];
-    assert.ok(expected.length > 40);
+    const expected = JSON.parse(readFileSync(join(fixture, 'expected.json'), 'utf8')) as Expected[];
+    assert.ok(expected.length > 0);
     for (const { apiVersion, kind, namespace = '', name, ...rest } of expected) {
       const { value: resource } = await eventually(`the resource of ${kind}`, 20_000, async () => {
         const found =
@@ -80,7 +96,19 @@ describe('the data directory of an earlier release', function () {
       });
       const object = await client.get<KubeObject>(resource, resource.namespaced ? namespace : '', name);
       const { labels, annotations, uid } = object.metadata;
-      assert.deepEqual(lacking(rest, { ...object, labels, annotations, uid }), [], `${kind} ${namespace}/${name}`);
+      const isDefaultRole = annotations?.['rbac.authorization.kubernetes.io/autoupdate'] === 'true';
+      assert.deepEqual(
+        lacking(rest, { ...object, labels, annotations, uid }, isDefaultRole),
+        [],
+        `${kind} ${namespace}/${name}`,
+      );
     }
   });
-});
+}
+
+for (const [release, fixture] of FIXTURES) {
+  describe(`the data directory of the release ${release}`, function () {
+    this.timeout(180_000);
+    opensEveryObject(fixture);
+  });
+}
