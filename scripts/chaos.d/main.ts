@@ -25,7 +25,7 @@ ${FAULT_KINDS.map((kind) => `  ${kind.padEnd(8)} ${FAULT_TEXTS[kind]}`).join('\n
   --database D   file: rows appended to a file; postgres: in PostgreSQL, whose image is made once (file)
   --out FILE     the verdict as JSON too
 
-Needs root, Docker Engine and iptables, and a build (npm run build). SKEIN_E2E_LAB names the lab it makes (chaos); logs of agents
+Needs root, Docker Engine and iptables. SKEIN_E2E_LAB names the lab it makes (chaos); logs of agents
 stay where a promise was broken, or in SKEIN_E2E_LOGS.
 `;
 

@@ -1,5 +1,6 @@
 /** The program under test: the release for this machine, unpacked in `dist/release`, with the Node.js that it ships. */
 import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './lab.js';
 
@@ -7,18 +8,21 @@ const RELEASE = join(ROOT, 'dist/release');
 const RELEASED_MAIN = join(RELEASE, 'bundle/cli/main.js');
 const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
 
-/** The main module. `SKEIN_PROGRAM` names another, which runs on this process's Node.js. */
+/** The main module. `SKEIN_PROGRAM` names another. */
 export const MAIN = process.env['SKEIN_PROGRAM'] ?? RELEASED_MAIN;
 
 let upToDate = false;
 
-/** The command line that runs a main module: the release's, another build's or the source's. Rebuilds a stale release first. */
+/**
+ * The command line that runs a main module: of a release, with the Node.js beside it, or of a build or the source, with this
+ * process's. A stale `dist/release` is rebuilt first.
+ */
 export function commandLine(main: string, ...args: readonly string[]): [program: string, ...args: string[]] {
-  if (main !== RELEASED_MAIN) {
-    return [process.execPath, ...(main.endsWith('.ts') ? ['--import', SOURCES] : []), main, ...args];
-  }
-  if (!upToDate)
+  if (main === RELEASED_MAIN && !upToDate) {
     execFileSync(join(ROOT, 'scripts/release'), ['--unpacked'], { stdio: ['ignore', 'ignore', 'inherit'] });
-  upToDate = true;
-  return [join(RELEASE, 'bin/node'), main, ...args];
+    upToDate = true;
+  }
+  const shipped = join(main, '../../../bin/node');
+  const loader = main.endsWith('.ts') ? ['--import', SOURCES] : [];
+  return [existsSync(shipped) ? shipped : process.execPath, ...loader, main, ...args];
 }
