@@ -23,7 +23,7 @@ export function describeAction(action: Action): string {
   return action.do === 'link' ? `link ${action.path} to ${action.to}` : `${action.do} ${action.path}`;
 }
 
-export async function take(command: Command, action: Action): Promise<void> {
+export async function applyAction(command: Command, action: Action): Promise<void> {
   switch (action.do) {
     case 'write': {
       const part = `${action.path}.${randomBytes(4).toString('hex')}`;
@@ -54,11 +54,11 @@ export async function take(command: Command, action: Action): Promise<void> {
 }
 
 /** All steps, whatever fails on the way: the failures. For undoing, which must get as far as it can. */
-export async function takeAll(command: Command, actions: readonly Action[]): Promise<Error[]> {
+export async function applyAll(command: Command, actions: readonly Action[]): Promise<Error[]> {
   const failures: Error[] = [];
   for (const action of actions) {
     try {
-      await take(command, action);
+      await applyAction(command, action);
     } catch (error) {
       failures.push(new Error(`${describeAction(action)}: ${(error as Error).message}`, { cause: error }));
     }

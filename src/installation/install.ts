@@ -4,10 +4,21 @@
  */
 import { join } from 'node:path';
 import type { Command } from '../host/command.js';
-import { take, type Action } from './actions.js';
-import { BEFORE, BUILDS, COMMAND, CONFIG, CURRENT, JOIN_TOKEN, NETWORKD, START, UNIT, UNIT_NAME } from './layout.js';
+import { applyAction, type Action } from './actions.js';
+import {
+  ORIGINAL_STATE,
+  BUILDS,
+  COMMAND,
+  CONFIG,
+  CURRENT,
+  JOIN_TOKEN,
+  NETWORKD,
+  START,
+  UNIT,
+  UNIT_NAME,
+} from './layout.js';
 import { placeBuild } from './program.js';
-import type { Before } from './traces.js';
+import type { OriginalState } from './footprint.js';
 import { NETWORKD_TEXT, UNIT_TEXT } from './unit.js';
 import { nativeScript } from '../host/native.js';
 
@@ -18,7 +29,7 @@ export interface Installation {
   /** The folder of the build to run. */
   readonly build: string;
   /** What the machine is like; undefined when that was written down already. */
-  readonly before: Before | undefined;
+  readonly before: OriginalState | undefined;
   /** Another program of this name is in the place of ours: left alone. */
   readonly hasOtherCommand: boolean;
 }
@@ -26,7 +37,9 @@ export interface Installation {
 /** Pure. What was there before is written down first, the service comes last. */
 export function planInstallation({ config, joinToken, build, before, hasOtherCommand }: Installation): Action[] {
   return [
-    ...(before ? [{ do: 'write', path: BEFORE, text: `${JSON.stringify(before)}\n`, mode: 0o600 } as const] : []),
+    ...(before
+      ? [{ do: 'write', path: ORIGINAL_STATE, text: `${JSON.stringify(before)}\n`, mode: 0o600 } as const]
+      : []),
     ...(joinToken === undefined
       ? []
       : [{ do: 'write', path: JOIN_TOKEN, text: `${joinToken}\n`, mode: 0o600 } as const]),
@@ -54,7 +67,7 @@ export async function install(
 ): Promise<void> {
   say('copying the program to /opt/skein');
   const build = await placeBuild(root, node);
-  for (const action of planInstallation({ ...rest, build })) await take(command, action);
+  for (const action of planInstallation({ ...rest, build })) await applyAction(command, action);
   // Only a running networkd has to read it.
   await command.run('systemctl', ['try-reload-or-restart', 'systemd-networkd.service']);
 }

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { Command } from '../host/command.js';
-import { BEFORE, COMMAND } from './layout.js';
-import { KUBELET_DIR, type Before, type Traces } from './traces.js';
+import { ORIGINAL_STATE, COMMAND } from './layout.js';
+import { KUBELET_DIR, type OriginalState, type Footprint } from './footprint.js';
 
 /** What the agent's network and proxy set, and was otherwise before. */
 const SYSCTLS = ['net.ipv4.ip_forward', 'net.ipv4.conf.all.route_localnet', 'net.ipv6.conf.all.forwarding'];
@@ -27,7 +27,7 @@ async function readSysctls(): Promise<Map<string, string>> {
   return found;
 }
 
-export async function readTraces(command: Command, dataDir: string): Promise<Traces> {
+export async function readFootprint(command: Command, dataDir: string): Promise<Footprint> {
   const [v4, v6, tables, links, mounts, commandLink, sysctls] = await Promise.all([
     outputOf(command, 'iptables-save'),
     outputOf(command, 'ip6tables-save'),
@@ -57,12 +57,12 @@ export async function readTraces(command: Command, dataDir: string): Promise<Tra
   };
 }
 
-export async function readBefore(): Promise<Before | undefined> {
-  const text = await readFile(BEFORE, 'utf8').catch(() => undefined);
-  return text === undefined ? undefined : (JSON.parse(text) as Before);
+export async function readOriginalState(): Promise<OriginalState | undefined> {
+  const text = await readFile(ORIGINAL_STATE, 'utf8').catch(() => undefined);
+  return text === undefined ? undefined : (JSON.parse(text) as OriginalState);
 }
 
-export async function lookBefore(images: readonly string[]): Promise<Before> {
+export async function captureOriginalState(images: readonly string[]): Promise<OriginalState> {
   return {
     sysctls: Object.fromEntries(await readSysctls()),
     images,

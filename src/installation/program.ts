@@ -9,7 +9,7 @@ import { BUILDS, CURRENT, HOME } from './layout.js';
 /** Where this program's package.json is. */
 export const OWN_ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
-export class NoProgramError extends Error {
+export class InvalidReleaseError extends Error {
   readonly code = 'ERR_NO_PROGRAM';
 }
 
@@ -18,8 +18,8 @@ export async function buildOf(root: string): Promise<string> {
   const id = await readFile(join(root, 'bundle/build'), 'utf8').catch(() => undefined);
   const about = await readFile(join(root, 'package.json'), 'utf8').catch(() => undefined);
   if (id === undefined || about === undefined) {
-    throw new NoProgramError(
-      `${root} holds no program of skein that can be installed: take a release, or what \`npm pack\` makes`,
+    throw new InvalidReleaseError(
+      `${root} is not an installable build of skein: use a release, or the output of \`npm pack\``,
     );
   }
   return `${(JSON.parse(about) as { version: string }).version}-${id.trim()}`;
@@ -59,7 +59,7 @@ export async function unpack(command: Command, archive: string, into: string): P
       timeoutMs: 300_000,
     });
   } catch (cause) {
-    throw new NoProgramError(`${archive} is not a release of skein, or it is damaged`, { cause });
+    throw new InvalidReleaseError(`${archive} is not a release of skein, or it is damaged`, { cause });
   }
 }
 

@@ -6,14 +6,14 @@ import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import type { Command } from '../host/command.js';
-import { takeAll } from './actions.js';
+import { applyAll } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';
 import { removeKeptLogs } from '../node/logs/pod-logs.js';
 import { removeDataDirectory } from './data-directory.js';
 import { UNIT_NAME } from './layout.js';
-import { readBefore, readTraces } from './observe.js';
-import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './traces.js';
+import { readOriginalState, readFootprint } from './observe.js';
+import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './footprint.js';
 
 export interface RemovalDeps {
   readonly clock: Clock;
@@ -47,7 +47,7 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   const { dataDir } = engine;
   const node = await nodeOf(dataDir);
   const failures: string[] = [];
-  const before = await readBefore();
+  const before = await readOriginalState();
   say('stopping the agent');
   await command
     .run('systemctl', ['disable', '--now', '--quiet', UNIT_NAME], { timeoutMs: 90_000 })
@@ -66,12 +66,12 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   } catch (error) {
     if ((error as { code?: string }).code === 'ERR_RUNTIME_UNREACHABLE') {
       const at = engine.runtime === 'containerd' ? engine.containerdAddress : engine.dockerHost;
-      say(`no container engine answers at ${at}: containers of skein, if any, stay in it`);
+      say(`no container engine answers at ${at}: skein's containers, if any, were not removed`);
     } else failures.push(`containers: ${(error as Error).message}`);
   }
   say('removing its network');
-  const traces = await readTraces(command, await realpath(dataDir).catch(() => dataDir));
-  failures.push(...(await takeAll(command, planNetworkRemoval(traces, before))).map(({ message }) => message));
+  const footprint = await readFootprint(command, await realpath(dataDir).catch(() => dataDir));
+  failures.push(...(await applyAll(command, planNetworkRemoval(footprint, before))).map(({ message }) => message));
   if (!keepData) {
     say(`deleting ${dataDir}`);
     if (node !== undefined) {
@@ -82,8 +82,8 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   if (!everything) return failures;
   say('removing the service');
   failures.push(
-    ...(await takeAll(command, planServiceRemoval(traces, before, keepData))).map(({ message }) => message),
+    ...(await applyAll(command, planServiceRemoval(footprint, before, keepData))).map(({ message }) => message),
   );
-  if (failures.length === 0) failures.push(...(await takeAll(command, PROGRAM_REMOVAL)).map(({ message }) => message));
+  if (failures.length === 0) failures.push(...(await applyAll(command, PROGRAM_REMOVAL)).map(({ message }) => message));
   return failures;
 }

@@ -37,7 +37,7 @@ OOMScoreAdjust=-900
 WantedBy=multi-user.target
 `;
 
-export const NETWORKD_TEXT = `# Written by \`skein install\`: the routes to other machines' pods are not systemd-networkd's.
+export const NETWORKD_TEXT = `# Written by \`skein install\`: systemd-networkd must not remove the routes to other machines' pods.
 [Network]
 ManageForeignRoutes=no
 ManageForeignRoutingPolicyRules=no

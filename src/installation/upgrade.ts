@@ -6,9 +6,9 @@ import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Command } from '../host/command.js';
-import { take, type Action } from './actions.js';
+import { applyAction, type Action } from './actions.js';
 import { CONFIG, CURRENT, HOME, START, UNIT_NAME } from './layout.js';
-import { buildOf, currentBuild, NoProgramError, placeBuild, removeOldBuilds, unpack } from './program.js';
+import { buildOf, currentBuild, InvalidReleaseError, placeBuild, removeOldBuilds, unpack } from './program.js';
 import { FAILED, TRIAL, TRIES } from './trial.js';
 
 export interface UpgradeState {
@@ -39,7 +39,7 @@ async function tryBuild(command: Command, place: string): Promise<string | undef
   const settings = await ask('agent', '--config', CONFIG, '--dry-run');
   // Builds that cannot be asked are taken at their word.
   if (settings.code === 0 || settings.stderr.includes('--dry-run')) return undefined;
-  return `does not take this machine's settings in ${CONFIG}: ${said(settings).replace(/^error: /, '')}`;
+  return `rejects this machine's settings in ${CONFIG}: ${said(settings).replace(/^error: /, '')}`;
 }
 
 /** Puts the archive's build beside the others; returns its name. Nothing that runs is touched. */
@@ -53,7 +53,7 @@ export async function stageArchive(command: Command, archive: string): Promise<s
     const problem = await tryBuild(command, place);
     if (problem === undefined) return build;
     if (place !== (await realpath(CURRENT))) await rm(place, { recursive: true, force: true });
-    throw new NoProgramError(`${build} ${problem}`);
+    throw new InvalidReleaseError(`${build} ${problem}`);
   } finally {
     await rm(part, { recursive: true, force: true });
   }
@@ -78,8 +78,8 @@ export function planSwitch(present: string, next: string): Action[] {
 export async function switchTo(command: Command, build: string): Promise<void> {
   const present = await currentBuild();
   if (present === undefined)
-    throw new NoProgramError('this agent is not a service made by `skein install`: upgrade it by hand');
+    throw new InvalidReleaseError('this agent is not a service made by `skein install`: upgrade it by hand');
   if (present === build) return;
   await removeOldBuilds([present, build]);
-  for (const action of planSwitch(present, build)) await take(command, action);
+  for (const action of planSwitch(present, build)) await applyAction(command, action);
 }

@@ -8,7 +8,7 @@ import { NODES } from '../../api/resource.js';
 import { systemCommand } from '../../host/command.js';
 import { decodeText, readTextFile } from '../../base/text.js';
 import { HttpClient } from '../../client/http-client.js';
-import { ClusterError, MachineClusters } from '../../installation/cluster/cluster.js';
+import { ClusterError, LocalClusters } from '../../installation/cluster/cluster.js';
 import { DEFAULT_NAME, describeCluster, type ClusterDescription } from '../../installation/cluster/kind-config.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
@@ -43,8 +43,8 @@ const CONTROL_PLANE = 'node-role.kubernetes.io/control-plane';
 
 export function configure(command: Command, context: CliContext): void {
   command.description(
-    "Make whole clusters on this machine, for trying and for tests. Each node is a container of this machine's Docker Engine; what is " +
-      'written for kind (configuration files, names of contexts) works as it is.',
+    "Run local clusters for development and tests. Each node is a container in this machine's Docker Engine. " +
+      "kind's configuration files and context names work unchanged.",
   );
   const add = (name: string, text: string) =>
     command
@@ -52,15 +52,15 @@ export function configure(command: Command, context: CliContext): void {
       .description(text)
       .option('-n, --name <name>', `Name of the cluster (default: ${DEFAULT_NAME})`);
   const withKubeconfig = (one: Command) =>
-    one.option('--kubeconfig <file>', 'Where its context is written; else as kubectl: $KUBECONFIG, ~/.kube/config');
+    one.option('--kubeconfig <file>', 'File to write the context to (default: $KUBECONFIG, ~/.kube/config)');
   withKubeconfig(add('create', 'Start a cluster, and make it the current context of kubectl'))
-    .option('--config <file>', "A file of kind's, with nodes, port mappings and mounts; - for standard input")
-    .option('--nodes <n>', 'Without a file: how many nodes, all alike (default: 1)')
-    .option('--image <name...>', "Bring these to all nodes: images of this machine's engine, or archives")
+    .option('--config <file>', 'A kind configuration file with nodes, port mappings and mounts; - for standard input')
+    .option('--nodes <n>', 'Number of nodes, without --config (default: 1)')
+    .option('--image <name...>', 'Local Docker images or archives to load on all nodes')
     .option('--wait <duration>', 'How long to wait for all nodes to be ready', '3m')
-    .option('--retain', 'Leave the containers there when it fails, to be looked at')
+    .option('--retain', 'Keep the containers after a failure, for debugging')
     .action((flags: CreateFlags) => failing(create(flags, context)));
-  withKubeconfig(add('delete', 'Delete a cluster with all that is in it')).action((flags: Flags) =>
+  withKubeconfig(add('delete', 'Delete a cluster and its data')).action((flags: Flags) =>
     failing(remove(flags, context)),
   );
   command
@@ -74,9 +74,9 @@ export function configure(command: Command, context: CliContext): void {
       ),
     );
   add('kubeconfig', 'Print a kubeconfig of the cluster').action((flags: Flags) => failing(print(flags, context)));
-  add('load', 'Bring images to all nodes: `skein cluster load image web:1`')
+  add('load', 'Load images on all nodes: `skein cluster load image web:1`')
     .argument('<kind>', 'image (or docker-image, image-archive, as kind calls them)')
-    .argument('<names...>', "Images of this machine's engine, or archives of `docker save`")
+    .argument('<names...>', 'Local Docker images, or `docker save` archives')
     .action((kind: string, names: string[], { name = DEFAULT_NAME }: Flags) => {
       if (!['image', 'docker-image', 'image-archive'].includes(kind))
         throw new UsageError(`only images can be loaded, not "${kind}"`);
@@ -84,7 +84,7 @@ export function configure(command: Command, context: CliContext): void {
     });
 }
 
-const clusters = () => new MachineClusters(systemCommand);
+const clusters = () => new LocalClusters(systemCommand);
 
 /** Anticipated failures in one line. */
 async function failing(work: Promise<void>): Promise<void> {
@@ -194,7 +194,7 @@ async function untilThere<T>(
   what: string,
   look: () => Promise<T | undefined>,
   deadlineMs: number,
-  { cluster, here, context }: { cluster: ClusterDescription; here: MachineClusters; context: CliContext },
+  { cluster, here, context }: { cluster: ClusterDescription; here: LocalClusters; context: CliContext },
 ): Promise<T> {
   for (;;) {
     const found = await look();

@@ -10,7 +10,7 @@ import type { Finding } from '../../installation/checks.js';
 import { listImages, loadImages } from '../../installation/containers.js';
 import { install, startService } from '../../installation/install.js';
 import { COMMAND, commandForSudo, JOIN_TOKEN } from '../../installation/layout.js';
-import { lookBefore, readBefore } from '../../installation/observe.js';
+import { captureOriginalState, readOriginalState } from '../../installation/observe.js';
 import { buildOf, OWN_ROOT } from '../../installation/program.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
@@ -29,12 +29,12 @@ interface Flags extends Record<string, unknown> {
 
 export function configure(command: Command, context: CliContext): void {
   command.description(
-    'Make this machine a peer, now and after each boot: a systemd service, with its settings in /etc/skein/config.yaml. Takes ' +
-      'every setting of the agent. Can be repeated, with other settings or another build; data and pods stay.',
+    'Install the agent as a systemd service, with its settings in /etc/skein/config.yaml. Accepts every agent setting. ' +
+      'Run it again to change settings or the build; data and pods are kept.',
   );
   command
-    .option('--with-docker', 'Also install what is missing, Docker Engine included (Debian, Ubuntu)')
-    .option('--image <file...>', 'Load these archives of `docker save` first, for a machine without a registry')
+    .option('--with-docker', 'Also install missing packages, including Docker Engine (Debian, Ubuntu)')
+    .option('--image <file...>', 'Load these `docker save` archives first, for a machine without a registry')
     .option('--no-start', 'Do not start the service yet');
   addSettings(command).action((flags: Flags) => installHere(flags, context));
 }
@@ -50,11 +50,13 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
   const { text, joinToken } = configText(settings, join, context);
   const place = placeIn(text);
   if (place.witness && image.length > 0) throw new CliError('a witness runs no pods: it takes no --image', 2);
-  await makeFit(place, withDocker === true, context);
+  await prepareMachine(place, withDocker === true, context);
   if (image.length > 0) say('loading images');
   await loadImages(context.clock, place, image);
-  const known = await readBefore();
-  const before = known ? undefined : await lookBefore(place.witness ? [] : await listImages(context.clock, place));
+  const known = await readOriginalState();
+  const before = known
+    ? undefined
+    : await captureOriginalState(place.witness ? [] : await listImages(context.clock, place));
   const link = await readlink(COMMAND).catch(() => undefined);
   const hasOtherCommand = existsSync(COMMAND) && !link?.startsWith('/opt/skein/');
   await install({ command: systemCommand, say }, OWN_ROOT, process.execPath, {
@@ -93,13 +95,15 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
 }
 
 /** Finds what is missing; installs it when asked to, else says how. */
-async function makeFit(place: AgentConfig, withDocker: boolean, context: CliContext): Promise<void> {
+async function prepareMachine(place: AgentConfig, withDocker: boolean, context: CliContext): Promise<void> {
   const say = progress(context);
   let findings = await examine(place, context);
   if (withDocker) {
-    await bring(findings, 'error', say);
+    await installMissing(findings, 'error', say);
     // An agent works without these, also where they cannot be had.
-    await bring(findings, 'warning', say).catch((error: Error) => say(`continuing without them: ${error.message}`));
+    await installMissing(findings, 'warning', say).catch((error: Error) =>
+      say(`continuing without them: ${error.message}`),
+    );
     findings = await examine(place, context);
   }
   const problems = findings.filter(({ level }) => level !== 'ok');
@@ -109,7 +113,11 @@ async function makeFit(place: AgentConfig, withDocker: boolean, context: CliCont
   }
 }
 
-async function bring(all: readonly Finding[], level: Finding['level'], say: (text: string) => void): Promise<void> {
+async function installMissing(
+  all: readonly Finding[],
+  level: Finding['level'],
+  say: (text: string) => void,
+): Promise<void> {
   const findings = all.filter((finding) => finding.level === level);
   const packages = findings.flatMap((finding) => finding.packages ?? []);
   if (packages.length === 0) return;

@@ -5,7 +5,7 @@ import { addRemovalOptions, remove, type RemovalFlags } from './uninstall.js';
 
 export function configure(command: Command, context: CliContext): void {
   command.description(
-    'Make this machine leave its cluster: ends its pods, deletes its data and network, tells the others. Program and settings stay.',
+    "Leave the cluster: stop this machine's pods, and delete its data and network. The program and settings are kept.",
   );
   addRemovalOptions(command).action((flags: RemovalFlags) => remove(flags, false, context));
 }

@@ -24,7 +24,7 @@ export interface RemovalFlags {
 
 export const addRemovalOptions = (command: Command): Command =>
   command
-    .option('-y, --yes', 'Do not ask')
+    .option('-y, --yes', 'Do not ask for confirmation')
     .option(
       '--data-dir <dir>',
       'Data directory of the agent (default: as installed, else /var/lib/skein; SKEIN_DATA_DIR)',
@@ -36,8 +36,8 @@ export const addRemovalOptions = (command: Command): Command =>
 
 export function configure(command: Command, context: CliContext): void {
   command.description(
-    'Take skein off this machine: service, containers, images it brought, network, data and program. Docker, and what was there ' +
-      'before, stay. The other peers are told. Can be repeated when something was in the way.',
+    'Leave the cluster and remove skein from this machine: service, containers, pulled images, network, data and program. ' +
+      'Docker and everything that was there before are kept. Can be run again after a failure.',
   );
   addRemovalOptions(command)
     .option('--keep-data', 'Keep data directory and settings, and stay a member of the cluster')
@@ -51,8 +51,8 @@ export async function remove(flags: RemovalFlags, everything: boolean, context: 
   const keepData = flags.keepData === true;
   const node = await nodeOf(dataDir);
   const what = node === undefined ? `the data in ${dataDir}` : `the data of node "${node}" in ${dataDir}`;
-  if (keepData) await confirm('This ends all pods on this machine.', flags, context);
-  else await confirm(`This ends all pods on this machine and deletes ${what}.`, flags, context);
+  if (keepData) await confirm('This stops all pods on this machine.', flags, context);
+  else await confirm(`This stops all pods on this machine and deletes ${what}.`, flags, context);
   const say = progress(context);
   if (node !== undefined && !keepData) await leave(node, dataDir, context);
   if (config.witness && !keepData)
@@ -64,7 +64,7 @@ export async function remove(flags: RemovalFlags, everything: boolean, context: 
   if (!everything) forgetCluster();
   if (failures.length > 0) {
     throw new CliError(
-      `not all could be removed; run this again when the cause is gone:\n${failures.map((text) => `  ${text}`).join('\n')}`,
+      `some things could not be removed; fix the cause and run this again:\n${failures.map((text) => `  ${text}`).join('\n')}`,
     );
   }
   context.stdout.write(

@@ -42,12 +42,12 @@ interface Archive {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
-      'Bring another build to all peers, one after the other: each starts anew with it, its pods run on, and the next follows when it ' +
-        'is whole again. A peer that does not get ready goes back by itself, and the upgrade stops there. Repeat it to go on.',
+      'Upgrade all peers, one at a time; pods keep running. A peer that does not become ready rolls back, and the upgrade ' +
+        'stops there. Run it again to resume.',
     )
     .argument(
       '<release...>',
-      'Archive of a release or of `npm pack`, several for machines of several kinds; or a version, to be fetched from SKEIN_URL',
+      'Release or `npm pack` archive, one for each CPU architecture; or a version to download from SKEIN_URL',
     )
     .action((releases: string[], flags: ConnectionFlags) => upgrade(releases, flags, context));
 }
@@ -70,7 +70,7 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   const away = missingOf(status);
   if (away.length > 0) {
     throw new CliError(
-      `${away.join(', ')} cannot be reached: bring it back first, or strike it off with \`skein peer remove\`; nothing was changed`,
+      `${away.join(', ')} cannot be reached: bring it back first, or remove it with \`skein peer remove\`; nothing was changed`,
     );
   }
   const peers = orderOf(status);
@@ -108,7 +108,7 @@ async function checkPeer(name: string, client: HttpClient): Promise<void> {
   });
   if (state?.build !== undefined) return;
   throw new CliError(
-    `the agent on ${name} is no service made by \`skein install\`: run the new build's \`skein install\` there once; nothing was changed`,
+    `the agent on ${name} is not a service made by \`skein install\`: run the new build's \`skein install\` there once; nothing was changed`,
   );
 }
 
@@ -146,7 +146,7 @@ async function upgradePeer(
     return say(`${name}: runs ${build}`);
   }
   throw new CliError(
-    `${name} did not take it and runs on as before: ${refusal instanceof Error ? refusal.message : String(refusal)}`,
+    `${name} rejected the release and still runs the old build: ${refusal instanceof Error ? refusal.message : String(refusal)}`,
     1,
     {
       cause: refusal,
@@ -174,7 +174,7 @@ async function untilWhole({ name, client, size }: Target, build: string, { clock
     const state = await ask<UpgradeState>(client, PATH);
     if (state?.failed !== undefined) {
       throw new CliError(
-        `${name} went back to ${state.build}: ${state.failed}. The peers after it were left as they are`,
+        `${name} rolled back to ${state.build}: ${state.failed}. The remaining peers were not upgraded`,
       );
     }
     if (state?.build === build && !state.onTrial) {
@@ -183,7 +183,7 @@ async function untilWhole({ name, client, size }: Target, build: string, { clock
     }
     if (clock.monotonicMs() > deadlineMs) {
       throw new CliError(
-        `${name} is not whole after ${PEER_LIMIT_MS / 60_000} minutes: see \`skein status\` and, there, journalctl -u skein`,
+        `${name} is not ready after ${PEER_LIMIT_MS / 60_000} minutes: see \`skein status\` and, there, journalctl -u skein`,
       );
     }
     await clock.sleep(POLL_MS);

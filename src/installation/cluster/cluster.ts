@@ -30,7 +30,7 @@ const KIND_LABEL = 'io.x-k8s.kind.cluster';
 const LOAD_TIMEOUT_MS = 600_000;
 const lines = (text: string) => text.split('\n').filter((line) => line !== '');
 
-export class MachineClusters {
+export class LocalClusters {
   constructor(private readonly command: Command) {}
 
   /** Names of the clusters here. */
@@ -56,11 +56,11 @@ export class MachineClusters {
   /** Throws when there cannot be a cluster of this name, or one of these images is not here. Changes nothing. */
   async check(name: string, images: readonly string[]): Promise<void> {
     if ((await this.nodes(name)).length > 0) {
-      throw new ClusterError(`there is a cluster "${name}" already: delete it, or give this one another --name`);
+      throw new ClusterError(`cluster "${name}" already exists: delete it, or choose another --name`);
     }
     if (lines(await this.docker(['ps', '--all', '--quiet', '--filter', `label=${KIND_LABEL}=${name}`])).length > 0) {
       throw new ClusterError(
-        `kind has a cluster "${name}", whose context would have the same name: give this one another --name`,
+        `kind has a cluster "${name}", whose context would have the same name: choose another --name`,
       );
     }
     if ((await this.command.run('docker', ['network', 'inspect', 'bridge'])).code !== 0) {
@@ -166,7 +166,7 @@ export class MachineClusters {
   private async docker(args: readonly string[], timeoutMs = 60_000): Promise<string> {
     const result = await this.command.run('docker', args, { timeoutMs }).catch((cause: NodeJS.ErrnoException) => {
       if (cause.code !== 'ENOENT') throw cause;
-      throw new ClusterError('a cluster on one machine is made of containers, and there is no docker here', { cause });
+      throw new ClusterError('a local cluster needs Docker, and there is no docker on PATH', { cause });
     });
     if (result.code === 0) return result.stdout;
     const said =

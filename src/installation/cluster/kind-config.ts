@@ -40,7 +40,7 @@ export interface ClusterDescription {
   readonly apiPort: number;
   readonly podSubnet: string | undefined;
   readonly serviceSubnet: string | undefined;
-  /** What of the file does nothing here. */
+  /** What of the file is ignored. */
   readonly warnings: readonly string[];
 }
 
@@ -126,7 +126,7 @@ export function describeCluster(
   // Names of containers and of nodes are made of it.
   if (!/^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/.test(chosen) || chosen.length > 40) {
     throw new ClusterConfigError(
-      `"${chosen}" is no good as a cluster's name: lower case letters, digits and '-', 40 at most`,
+      `"${chosen}" is not a valid cluster name: use at most 40 lowercase letters, digits and '-'`,
     );
   }
   const wanted = parsed?.nodes?.length ? parsed.nodes : Array.from({ length: nodes ?? 1 }, () => node.parse({}));
@@ -160,9 +160,9 @@ function parse(text: string): Parsed {
   try {
     content = parseYaml(text);
   } catch (cause) {
-    throw new ClusterConfigError(`it is no YAML: ${(cause as Error).message.split('\n')[0]}`, { cause });
+    throw new ClusterConfigError(`invalid YAML: ${(cause as Error).message.split('\n')[0]}`, { cause });
   }
-  if (content === null || typeof content !== 'object') throw new ClusterConfigError('it holds no Cluster of kind');
+  if (content === null || typeof content !== 'object') throw new ClusterConfigError('the file has no kind Cluster');
   const { success, data, error } = schema.safeParse(content);
   if (success) return data;
   const problems = error.issues.map(({ path, message }) =>
@@ -197,11 +197,11 @@ function ignored(config: Parsed): string[] {
   const { nodes = [], networking } = config;
   const found: string[] = [];
   const say = (is: boolean, what: string) => {
-    if (is) found.push(`${what} does nothing here`);
+    if (is) found.push(`${what} is ignored`);
   };
   say(
     nodes.some(({ image }) => image !== undefined),
-    'the image of a node',
+    'nodes[].image',
   );
   say(
     nodes.some(({ gpus }) => gpus !== undefined),
@@ -214,7 +214,7 @@ function ignored(config: Parsed): string[] {
   const texts = [...config.kubeadmConfigPatches, ...nodes.flatMap((one) => one.kubeadmConfigPatches)];
   say(
     texts.some((text) => Object.keys(labelsOfPatches([text])).length === 0),
-    'what kubeadmConfigPatches say besides node-labels',
+    'everything in kubeadmConfigPatches but node-labels',
   );
   say(
     config.kubeadmConfigPatchesJSON6902 !== undefined ||

@@ -7,7 +7,7 @@ import { mkdir, mkdtemp, readFile, rename, rm, stat, symlink, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemCommand } from '../../../src/host/command.js';
-import { readTraces } from '../../../src/installation/observe.js';
+import { readFootprint } from '../../../src/installation/observe.js';
 import { applyFsGroup } from '../../../src/node/volumes/claims/ownership.js';
 import { mountsBelow, unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { PodVolumes } from '../../../src/node/volumes/pod-volumes.js';
@@ -82,7 +82,7 @@ import { bindSubPath, openSubPath } from '../../../src/node/volumes/sub-path.js'
 
   it('has its subPath mounts found by uninstall', async () => {
     const path = await pin('sub');
-    assert.deepEqual((await readTraces(systemCommand, at('data'))).mounts, [path]);
+    assert.deepEqual((await readFootprint(systemCommand, at('data'))).mounts, [path]);
   });
 
   for (const isShared of [false, true]) {

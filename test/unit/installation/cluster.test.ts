@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { MachineClusters } from '../../../src/installation/cluster/cluster.js';
+import { LocalClusters } from '../../../src/installation/cluster/cluster.js';
 import { describeCluster } from '../../../src/installation/cluster/kind-config.js';
 import { nodeArguments, withheldCapabilities } from '../../../src/installation/cluster/node-container.js';
 import { withContext, withoutContext } from '../../../src/cli/kubeconfig-file.js';
@@ -43,7 +43,7 @@ describe('a cluster on one machine', () => {
         ['ci-worker2', {}],
       ],
     );
-    assert.deepEqual(warnings, ['the image of a node does nothing here']);
+    assert.deepEqual(warnings, ['nodes[].image is ignored']);
     assert.equal(describeCluster(FILE, 'other').name, 'other');
     assert.deepEqual(
       describeCluster(undefined, undefined, 2).nodes.map((node) => node.name),
@@ -89,9 +89,9 @@ describe('a cluster on one machine', () => {
     refuses((text) => text.replace('extraMounts', 'extraMount'), /nodes\.0: Unrecognized key: "extraMount"/);
     refuses((text) => text.replace('apiServerPort: 7000', 'ipFamily: dual'), /networking\.ipFamily: must be ipv4/);
     refuses((text) => text.replace('v1alpha4', 'v1alpha3'), /apiVersion: must be kind\.x-k8s\.io\/v1alpha4/);
-    refuses((text) => text.replace('name: ci', 'name: My_CI'), /"My_CI" is no good as a cluster's name/);
-    refuses(() => 'kind: [', /it is no YAML/);
-    refuses(() => '', /it holds no Cluster of kind/);
+    refuses((text) => text.replace('name: ci', 'name: My_CI'), /"My_CI" is not a valid cluster name/);
+    refuses(() => 'kind: [', /invalid YAML/);
+    refuses(() => '', /the file has no kind Cluster/);
   });
 
   it('says what the engine lacks before it starts anything', async () => {
@@ -99,9 +99,9 @@ describe('a cluster on one machine', () => {
       run: (_: string, args: readonly string[]) =>
         Promise.resolve({ code: args[0] === missing ? 1 : 0, stdout: '', stderr: '' }),
     });
-    await new MachineClusters(engine('none')).check('ci', ['web:1']);
-    await assert.rejects(new MachineClusters(engine('network')).check('ci', []), /--bridge=none/);
-    await assert.rejects(new MachineClusters(engine('image')).check('ci', ['web:1']), /"web:1" is neither/);
+    await new LocalClusters(engine('none')).check('ci', ['web:1']);
+    await assert.rejects(new LocalClusters(engine('network')).check('ci', []), /--bridge=none/);
+    await assert.rejects(new LocalClusters(engine('image')).check('ci', ['web:1']), /"web:1" is neither/);
   });
 
   it('is a context beside the others of a kubeconfig', () => {

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, 
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { take, type Action } from '../../../src/installation/actions.js';
+import { applyAction, type Action } from '../../../src/installation/actions.js';
 import { HOME } from '../../../src/installation/layout.js';
 import { planSwitch } from '../../../src/installation/upgrade.js';
 import { nativeScript } from '../../../src/host/native.js';
@@ -46,7 +46,7 @@ class Machine {
     const moved = (path: string) => path.replace(HOME, this.home);
     for (const action of planSwitch('old', 'new').slice(0, steps)) {
       if (action.do === 'run') continue;
-      await take(noCommand, { ...action, path: moved(action.path) } as Action);
+      await applyAction(noCommand, { ...action, path: moved(action.path) } as Action);
     }
   }
 }

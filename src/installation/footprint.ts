@@ -1,10 +1,10 @@
-/** What an agent leaves on its machine, and the steps that take it away. Pure: {@link readTraces} in observe.ts looks. */
+/** What an agent leaves on its machine, and the steps that take it away. Pure: {@link readFootprint} in observe.ts looks. */
 import type { Action } from './actions.js';
-import { BEFORE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
+import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';
 import { ROUTE_PROTOCOL } from '../node/network/model.js';
 
-export interface Traces {
+export interface Footprint {
   /** Texts of `iptables-save` by program: `iptables`, and `ip6tables` where it is. */
   readonly firewalls: ReadonlyMap<string, string>;
   /** `inet skein-policy`: family and name of nftables' tables. */
@@ -17,7 +17,7 @@ export interface Traces {
 }
 
 /** What was so before skein came. */
-export interface Before {
+export interface OriginalState {
   readonly sysctls: Readonly<Record<string, string>>;
   readonly images: readonly string[];
   readonly networkdDir: boolean;
@@ -50,41 +50,45 @@ export function withoutOwnChains(saved: string): string {
 }
 
 /** firewalld was told of pods, and forgets them when it reads its files again. */
-const firewalldRemoval = ({ tables }: Traces): Action[] => [
+const firewalldRemoval = ({ tables }: Footprint): Action[] => [
   ...FIREWALLD_FILES.map((path) => ({ do: 'remove', path }) as const),
   ...(tables.includes('inet firewalld') ? [{ do: 'run', argv: FIREWALLD_RELOAD } as const] : []),
 ];
 
 /** Network and mounts; containers go before, data after. */
-export function planNetworkRemoval(traces: Traces, before: Before | undefined): Action[] {
+export function planNetworkRemoval(footprint: Footprint, before: OriginalState | undefined): Action[] {
   const actions: Action[] = [];
   // Deepest first.
-  for (const mount of traces.mounts.toSorted((a, b) => b.length - a.length)) {
+  for (const mount of footprint.mounts.toSorted((a, b) => b.length - a.length)) {
     actions.push({ do: 'run', argv: ['umount', '-l', mount], unless: /not mounted/ });
   }
-  for (const [program, saved] of traces.firewalls) {
+  for (const [program, saved] of footprint.firewalls) {
     const input = withoutOwnChains(saved);
     if (input) actions.push({ do: 'run', argv: [`${program}-restore`, '-w', '5', '--noflush'], input });
   }
   // After those, for it may take the rules of iptables away.
-  actions.push(...firewalldRemoval(traces));
-  for (const table of traces.tables) {
+  actions.push(...firewalldRemoval(footprint));
+  for (const table of footprint.tables) {
     const [family = '', name = ''] = table.split(' ');
     if (name.startsWith('skein')) actions.push({ do: 'run', argv: ['nft', 'delete', 'table', family, name] });
   }
-  for (const link of traces.links.filter((name) => OWN_LINK.test(name))) {
+  for (const link of footprint.links.filter((name) => OWN_LINK.test(name))) {
     actions.push({ do: 'run', argv: ['ip', 'link', 'del', link], unless: /Cannot find device/ });
   }
   actions.push({ do: 'run', argv: ['ip', 'route', 'flush', 'proto', String(ROUTE_PROTOCOL)] });
   for (const [key, value] of Object.entries(before?.sysctls ?? {})) {
-    if (traces.sysctls.has(key) && traces.sysctls.get(key) !== value) {
+    if (footprint.sysctls.has(key) && footprint.sysctls.get(key) !== value) {
       actions.push({ do: 'run', argv: ['sysctl', '-qw', `${key}=${value}`] });
     }
   }
   return actions;
 }
 
-export function planServiceRemoval(traces: Traces, before: Before | undefined, keepData: boolean): Action[] {
+export function planServiceRemoval(
+  footprint: Footprint,
+  before: OriginalState | undefined,
+  keepData: boolean,
+): Action[] {
   return [
     { do: 'remove', path: UNIT },
     { do: 'remove', path: NETWORKD },
@@ -104,12 +108,12 @@ export function planServiceRemoval(traces: Traces, before: Before | undefined, k
     { do: 'run', argv: ['systemctl', 'daemon-reload'] },
     { do: 'run', argv: ['systemctl', 'reset-failed', UNIT_NAME], unless: /not loaded/ },
     ...(keepData ? [] : [{ do: 'remove', path: CONFIG_DIR } as const]),
-    ...(traces.commandLink?.startsWith(`${HOME}/`) ? [{ do: 'remove', path: COMMAND } as const] : []),
+    ...(footprint.commandLink?.startsWith(`${HOME}/`) ? [{ do: 'remove', path: COMMAND } as const] : []),
   ];
 }
 
 /** Last, and only when all else is gone: without the program nobody could try again. */
 export const PROGRAM_REMOVAL: readonly Action[] = [
-  { do: 'remove', path: BEFORE },
+  { do: 'remove', path: ORIGINAL_STATE },
   { do: 'remove', path: HOME },
 ];
