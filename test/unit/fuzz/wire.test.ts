@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import { createRequire } from 'node:module';
 import { connect, type AddressInfo } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
 import type fc from 'fast-check';
@@ -16,6 +15,7 @@ import { Authenticator } from '../../../src/security/authn/authenticator.js';
 import { baseAuthorizer } from '../../../src/security/authz/authorizer.js';
 import { registry, setUp } from '../control/apiserver/setup.js';
 import { fuzzAsync, mutated } from './fuzz.js';
+import { SpdyClient } from '../node/kubelet/streaming/spdy-client.js';
 
 /** Connections to one server; each costs a few milliseconds. */
 const RUNS = Number(process.env['FUZZ_RUNS'] ?? 150);
@@ -46,16 +46,6 @@ function exchange(port: number, bytes: Uint8Array, firstMs = QUIET_MS): Promise<
 
 const portOf = (server: Server) => (server.address() as AddressInfo).port;
 
-interface SpdyClient {
-  start(version: number): void;
-  request(
-    options: { method: string; path: string; headers: Record<string, string> },
-    callback: (error: Error | null, stream: Duplex) => void,
-  ): void;
-}
-const spdy = createRequire(import.meta.url)('spdy-transport') as {
-  connection: { create(socket: Duplex, options: object): SpdyClient };
-};
 
 /** What a client that opens streams sends after the upgrade. */
 async function recordedSpdy(headers: readonly Record<string, string>[]): Promise<Buffer> {
@@ -67,19 +57,8 @@ async function recordedSpdy(headers: readonly Record<string, string>[]): Promise
       done();
     },
   });
-  const client = spdy.connection.create(socket, { protocol: 'spdy', isServer: false });
-  client.start(3.1);
-  // The headers are compressed on another thread: what a stream has written is known when it has finished.
-  const finished = headers.map(
-    (each) =>
-      new Promise<void>((resolve) => {
-        client.request({ method: 'POST', path: '/', headers: each }, (_error, stream) => {
-          stream.on('error', () => undefined);
-          stream.end('some input\n', resolve);
-        });
-      }),
-  );
-  await Promise.all(finished);
+  const client = new SpdyClient(socket);
+  await Promise.all(headers.map((each) => once(client.open(each).end('some input\n'), 'finish')));
   socket.destroy();
   return Buffer.concat(sent);
 }

@@ -9,7 +9,8 @@ import { errorText } from '../../../base/log.js';
 import { servePortChannels, speaksPortChannels } from './port-forward-channels.js';
 import { askedProtocols, FAREWELL_MS, refuseUpgrade } from './channel-connection.js';
 import { acceptSpdy, isWebSocket, spdyProtocol } from './remote-command.js';
-import { serveSpdy, type SpdySession, type SpdyStream } from './spdy-session.js';
+import { serveSpdy } from './spdy/session.js';
+import type { SpdyStream } from './spdy/stream.js';
 
 const PROTOCOL = 'portforward.k8s.io';
 const TUNNEL = `SPDY/3.1+${PROTOCOL}`;
@@ -48,7 +49,7 @@ function serveTunnel(request: IncomingMessage, socket: Duplex, head: Buffer, con
 
 function servePairs(socket: Duplex, connect: ConnectPort): void {
   const pairs = new Map<string, { data?: SpdyStream; error?: SpdyStream }>();
-  const session = serveSpdy(
+  serveSpdy(
     socket,
     (stream) => {
       const { streamtype, port, requestid } = stream.headers;
@@ -59,7 +60,7 @@ function servePairs(socket: Duplex, connect: ConnectPort): void {
       pairs.set(key, pair);
       if (!pair.data || !pair.error) return;
       pairs.delete(key);
-      void forward(Number(port), { data: pair.data, error: pair.error }, session, connect);
+      void forward(Number(port), { data: pair.data, error: pair.error }, connect);
     },
     () => pairs.clear(),
   );
@@ -68,11 +69,9 @@ function servePairs(socket: Duplex, connect: ConnectPort): void {
 async function forward(
   port: number,
   { data, error }: { readonly data: SpdyStream; readonly error: SpdyStream },
-  session: SpdySession,
   connect: ConnectPort,
 ): Promise<void> {
-  // From now on: what the client sends while the port is dialled is kept within limits, too.
-  const input = session.input(data);
+  const { input } = data;
   try {
     const target = await connect(port);
     const close = () => {

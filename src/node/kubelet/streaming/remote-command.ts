@@ -8,7 +8,8 @@ import { PassThrough, type Duplex, type Readable, type Writable } from 'node:str
 import type { Clock } from '../../../base/clock.js';
 import type { TakeOutput } from '../../runtime/runtime.js';
 import { acceptChannels, channelProtocols, type ChannelConnection } from './channel-connection.js';
-import { serveSpdy, type SpdyStream } from './spdy-session.js';
+import { serveSpdy } from './spdy/session.js';
+import type { SpdyStream } from './spdy/stream.js';
 
 export interface TerminalSize {
   readonly columns: number;
@@ -155,10 +156,10 @@ function serveOnSpdy(
     late();
     const [stdin, resize] = [streams.get('stdin'), streams.get('resize')];
     const result = await settle(run, {
-      stdin: stdin && session.input(stdin),
+      stdin: stdin?.input,
       onStdout: (data) => write(streams.get('stdout'), data),
       onStderr: (data) => write(streams.get('stderr'), data),
-      resize: resize ? sizesOf(session.input(resize)) : none(),
+      resize: resize ? sizesOf(resize.input) : none(),
       signal: abort.signal,
     });
     const text =
@@ -183,7 +184,7 @@ function serveOnSpdy(
     (stream) => {
       const type = stream.headers['streamtype'] ?? '';
       if (!wanted.has(type) || streams.has(type)) {
-        stream.abort();
+        stream.destroy();
         return;
       }
       streams.set(type, stream);

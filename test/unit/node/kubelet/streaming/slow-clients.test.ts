@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, request, type IncomingMessage } from 'node:http';
-import { createRequire } from 'node:module';
 import { connect, createServer as createTcpServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { pipeline, Readable, type Duplex } from 'node:stream';
 import { createWebSocketStream, WebSocket } from 'ws';
 import { systemClock } from '../../../../../src/base/clock.js';
 import { servePortForward } from '../../../../../src/node/kubelet/streaming/port-forward.js';
 import { serveRemoteCommand, type RemoteRun } from '../../../../../src/node/kubelet/streaming/remote-command.js';
+import { SpdyClient } from './spdy-client.js';
 
 const PIECE = Buffer.alloc(64 * 1024, 'x');
 const PIECES = 400;
@@ -15,13 +15,6 @@ const ALL = PIECE.length * PIECES;
 /** More than the kernel keeps for the connections on the way. */
 const STALLED = 16_000_000;
 
-interface SpdyClient {
-  start(version: number): void;
-  request(options: object, callback: (error: Error | null, stream: Duplex) => void): void;
-}
-const spdy = createRequire(import.meta.url)('spdy-transport') as {
-  connection: { create(socket: Duplex, options: object): SpdyClient };
-};
 
 describe('streaming to a client that reads slowly', () => {
   let made = 0;
@@ -100,16 +93,9 @@ describe('streaming to a client that reads slowly', () => {
       stream.on('data', (data: Buffer) => (size += data.length)).on('end', () => resolve(size));
     });
 
-  const overSpdy = async (socket: Duplex, ...wanted: object[]) => {
-    const connection = spdy.connection.create(socket, { protocol: 'spdy', isServer: false, windowSize: 1 << 30 });
-    connection.start(3.1);
-    const open = (headers: object) =>
-      new Promise<Duplex>((resolve, reject) =>
-        connection.request({ method: 'POST', path: '/', headers }, (error, stream) =>
-          error ? reject(error) : resolve(stream),
-        ),
-      );
-    return Promise.all(wanted.map(open));
+  const overSpdy = (socket: Duplex, ...wanted: Record<string, string>[]) => {
+const client = new SpdyClient(socket);
+return wanted.map((headers) => client.open(headers));
   };
   const upgraded = async (path: string, protocol: string): Promise<Duplex> => {
     const headers = { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': protocol };
@@ -120,7 +106,7 @@ describe('streaming to a client that reads slowly', () => {
 
   it('slows a command over SPDY, and loses nothing', async () => {
     const socket = await upgraded('/exec', 'v4.channel.k8s.io');
-    const [error, stdout] = await overSpdy(socket, { streamtype: 'error' }, { streamtype: 'stdout' });
+    const [error, stdout] = overSpdy(socket, { streamtype: 'error' }, { streamtype: 'stdout' });
     const got = Promise.all([sizeOf(stdout!), sizeOf(error!)]);
     await standStill();
     assert.equal((await got)[0], ALL);
@@ -143,7 +129,7 @@ describe('streaming to a client that reads slowly', () => {
   it('slows a forwarded port over SPDY, and loses nothing', async () => {
     const socket = await upgraded('/forward', 'portforward.k8s.io');
     const pair = { port: '80', requestid: '1' };
-    const [, data] = await overSpdy(socket, { ...pair, streamtype: 'error' }, { ...pair, streamtype: 'data' });
+    const [, data] = overSpdy(socket, { ...pair, streamtype: 'error' }, { ...pair, streamtype: 'data' });
     const got = sizeOf(data!);
     await standStill();
     assert.equal(await got, ALL);
@@ -160,7 +146,7 @@ describe('streaming to a client that reads slowly', () => {
     });
     const pair = { port: '80', requestid: '1' };
     const tunnel = createWebSocketStream(client);
-    const [, data] = await overSpdy(tunnel, { ...pair, streamtype: 'error' }, { ...pair, streamtype: 'data' });
+    const [, data] = overSpdy(tunnel, { ...pair, streamtype: 'error' }, { ...pair, streamtype: 'data' });
     const got = sizeOf(data!);
     await standStill();
     assert.equal(await got, ALL);

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, request, type Server } from 'node:http';
-import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { PassThrough, type Readable } from 'node:stream';
@@ -9,19 +8,10 @@ import { WebSocket } from 'ws';
 import { systemClock } from '../../../../../src/base/clock.js';
 import { servePortForward } from '../../../../../src/node/kubelet/streaming/port-forward.js';
 import { serveRemoteCommand, type RemoteRun } from '../../../../../src/node/kubelet/streaming/remote-command.js';
+import { SpdyClient } from './spdy-client.js';
 
-interface ClientConnection {
-  start(version: number): void;
-  request(
-    options: { method: string; path: string; headers: Record<string, string> },
-    callback: (error: Error | null, stream: Duplex) => void,
-  ): void;
-}
-const spdy = createRequire(import.meta.url)('spdy-transport') as {
-  connection: { create(socket: Duplex, options: object): ClientConnection };
-};
 
-/** The streams of spdy-transport are not Node's own, and `stream/consumers` never ends on them. */
+/** Unlike `stream/consumers`, leaves the writing side of a duplex stream open. */
 const text = (stream: Readable) =>
   new Promise<string>((resolve) => {
     let all = '';
@@ -65,29 +55,19 @@ describe('streaming', () => {
     server.close();
   });
 
-  async function upgraded(path: string, protocol: string): Promise<ClientConnection> {
+  async function upgraded(path: string, protocol: string): Promise<SpdyClient> {
     const [host, port] = url.split(':');
     const headers = { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': protocol };
     const asking = request({ host, port, path, method: 'POST', headers });
     asking.end();
     const [answer, socket] = (await once(asking, 'upgrade')) as [{ headers: Record<string, string> }, Duplex];
     assert.equal(answer.headers['x-stream-protocol-version'], protocol);
-    const connection = spdy.connection.create(socket, { protocol: 'spdy', isServer: false });
-    connection.start(3.1);
-    return connection;
+    return new SpdyClient(socket);
   }
-  const open = (connection: ClientConnection, headers: Record<string, string>) =>
-    new Promise<Duplex>((resolve, reject) =>
-      connection.request({ method: 'POST', path: '/', headers }, (error, stream) =>
-        error ? reject(error) : resolve(stream),
-      ),
-    );
 
   it('runs a command over SPDY and tells its exit code', async () => {
     const connection = await upgraded('/exec', 'v4.channel.k8s.io');
-    const [error, stdin, stdout, stderr] = await Promise.all(
-      ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) => open(connection, { streamtype })),
-    );
+    const [error, stdin, stdout, stderr] = ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) => connection.open({ streamtype }));
     stdin!.end('hello');
     const [out, err, status] = await Promise.all([text(stdout!), text(stderr!), text(error!)]);
     assert.deepEqual([out, err], ['out:hello', 'err']);
@@ -115,14 +95,9 @@ describe('streaming', () => {
   it('forwards a port over SPDY, past 64 KiB without window updates', async () => {
     const connection = await upgraded('/forward', 'portforward.k8s.io');
     const pair = { port: '80', requestid: '1' };
-    const error = await open(connection, { ...pair, streamtype: 'error' });
-    const data = await open(connection, { ...pair, streamtype: 'data' });
+    const error = connection.open({ ...pair, streamtype: 'error' });
+    const data = connection.open({ ...pair, streamtype: 'data' });
     error.resume();
-    // As kubectl: no regard for windows.
-    for (const side of [data, connection]) {
-      const { window } = (side as unknown as { _spdyState: { window: { send: { update: unknown } } } })._spdyState;
-      window.send.update = (_size: number, sent?: () => void) => sent && process.nextTick(sent);
-    }
     data.end(Buffer.alloc(300_000, 'x'));
     assert.equal((await text(data)).length, 300_000);
   });
@@ -130,8 +105,8 @@ describe('streaming', () => {
   it('says on the error stream why a port cannot be reached', async () => {
     const connection = await upgraded('/forward', 'portforward.k8s.io');
     const pair = { port: '81', requestid: '1' };
-    const error = await open(connection, { ...pair, streamtype: 'error' });
-    await open(connection, { ...pair, streamtype: 'data' });
+    const error = connection.open({ ...pair, streamtype: 'error' });
+    connection.open({ ...pair, streamtype: 'data' });
     assert.equal(await text(error), 'error forwarding port 81 to pod: refused');
   });
 
