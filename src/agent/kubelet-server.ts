@@ -16,6 +16,8 @@ import type { NodeSettings } from './node-settings.js';
 import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { NodeVolumes } from './volumes.js';
+import { machineSpec } from '../node/kubelet/server/machine-spec.js';
+import { cachedInventory } from '../host/inventory.js';
 
 export interface KubeletServerParts {
   readonly kubelet: Kubelet;
@@ -28,6 +30,7 @@ export interface KubeletServerParts {
 export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, settings: NodeSettings): KubeletServer {
   const { kubelet, runtime } = parts;
   const { config, nodeName } = settings;
+  const inventory = cachedInventory(deps.clock);
   const imageServer = new ImageServer(runtime, deps.log);
   const { metrics } = deps;
   const slis = new HealthSlis([], 'healthz');
@@ -37,7 +40,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       pods: kubelet,
       runtime,
       nodeName,
-      machineSpec: () => machineSpec(parts.facts),
+      machineSpec: async () => machineSpec(parts.facts, await inventory()),
       configuration: () => kubeletConfiguration(config, [dnsIp(settings.serviceCidr)]),
       root: config.dataDir,
       volumeUse: parts.volumeUse,
@@ -71,12 +74,3 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
     },
   );
 }
-
-/** cAdvisor's MachineInfo, as `/spec` shows it. */
-const machineSpec = (machine: KubeletServerParts['facts']) => ({
-  num_cores: machine.cpus,
-  memory_capacity: machine.memoryBytes,
-  machine_id: machine.machineId,
-  system_uuid: machine.systemUuid,
-  boot_id: machine.bootId,
-});

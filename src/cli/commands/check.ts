@@ -8,6 +8,8 @@ import { hasNetwork } from '../../installation/observe.js';
 import type { CliContext } from '../context.js';
 import { SilentExit } from '../failure.js';
 import { isDockerSnap } from '../../installation/docker-snap.js';
+import { collectInventory } from '../../host/inventory.js';
+import { inventoryText } from '../printers/inventory.js';
 
 interface Flags {
   readonly dataDir?: string;
@@ -26,8 +28,9 @@ export function configure(command: Command, context: CliContext): void {
     .option('--runtime <name>', 'What will run containers: docker or containerd (default: docker; SKEIN_RUNTIME)')
     .option('--witness', 'It will only vote, and needs nothing that runs pods (SKEIN_WITNESS)')
     .action(async (flags: Flags) => {
-      const findings = await examine(flags, context);
+      const [findings, inventory] = await Promise.all([examine(flags, context), collectInventory()]);
       context.stdout.write(report(findings));
+      if (inventory) context.stdout.write(`\n${inventoryText(inventory)}`);
       if (findings.some(({ level }) => level === 'error')) throw new SilentExit(1);
     });
 }

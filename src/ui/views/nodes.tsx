@@ -19,6 +19,7 @@ import { Tabs } from '../parts/tabs.js';
 import { UseCharts } from '../parts/use-chart.js';
 import { hrefTo } from '../router.js';
 import { POD_COLUMNS, podHref } from './pods.js';
+import { Hardware } from '../parts/hardware.js';
 
 export function nodeState({ spec, status }: Node): { readonly text: string; readonly tone: Tone } {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status;
@@ -186,6 +187,7 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
             ),
           },
           { id: 'events', title: 'Events', show: () => <Events of={{ kind: 'Node', namespace: '', name }} /> },
+          { id: 'hardware', title: 'Hardware', show: () => <Hardware node={name} /> },
           { id: 'past', title: 'Past', show: () => <ObjectPast path={pathOf(NODES, '', name)} /> },
         ]}
       />

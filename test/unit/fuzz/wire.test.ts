@@ -46,7 +46,6 @@ function exchange(port: number, bytes: Uint8Array, firstMs = QUIET_MS): Promise<
 
 const portOf = (server: Server) => (server.address() as AddressInfo).port;
 
-
 /** What a client that opens streams sends after the upgrade. */
 async function recordedSpdy(headers: readonly Record<string, string>[]): Promise<Buffer> {
   const sent: Buffer[] = [];

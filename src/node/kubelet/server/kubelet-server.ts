@@ -34,7 +34,7 @@ export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root
   /** Goes on with the traces of API servers. */
   readonly tracer?: Tracer;
   /** cAdvisor's machine facts, for `/spec`. */
-  readonly machineSpec?: () => object;
+  readonly machineSpec?: () => Promise<object>;
 }
 
 /** Answers a request it knows; false leaves it to others. */
@@ -162,7 +162,8 @@ export class KubeletServer implements Service {
     if (url.pathname === '/stats/summary') {
       return json(response, await statsSummary(this.deps, url.searchParams.get('only_cpu_and_memory') === 'true'));
     }
-    if (url.pathname === '/spec' || url.pathname === '/spec/') return json(response, this.deps.machineSpec?.() ?? {});
+    if (url.pathname === '/spec' || url.pathname === '/spec/')
+      return json(response, (await this.deps.machineSpec?.()) ?? {});
     if (secure && (await sendNodeView(url.pathname, response, this.deps))) return undefined;
     if (secure && /^\/logs(?:\/|$)/.test(url.pathname)) {
       return sendSystemLog(url.pathname, request.method, response);

@@ -5,7 +5,16 @@
  * the socket is not read while the readers of its streams are behind. A protocol error closes the connection.
  */
 import type { Duplex } from 'node:stream';
-import { controlFrame, dataFrame, FrameDecoder, FrameType, SpdyError, streamIdOf, words, type Frame } from './frames.js';
+import {
+  controlFrame,
+  dataFrame,
+  FrameDecoder,
+  FrameType,
+  SpdyError,
+  streamIdOf,
+  words,
+  type Frame,
+} from './frames.js';
 import { HeaderDecoder, HeaderEncoder } from './headers.js';
 import { SpdyStream } from './stream.js';
 

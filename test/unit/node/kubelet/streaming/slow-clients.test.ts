@@ -15,7 +15,6 @@ const ALL = PIECE.length * PIECES;
 /** More than the kernel keeps for the connections on the way. */
 const STALLED = 16_000_000;
 
-
 describe('streaming to a client that reads slowly', () => {
   let made = 0;
   let servers: Server[];
@@ -94,8 +93,8 @@ describe('streaming to a client that reads slowly', () => {
     });
 
   const overSpdy = (socket: Duplex, ...wanted: Record<string, string>[]) => {
-const client = new SpdyClient(socket);
-return wanted.map((headers) => client.open(headers));
+    const client = new SpdyClient(socket);
+    return wanted.map((headers) => client.open(headers));
   };
   const upgraded = async (path: string, protocol: string): Promise<Duplex> => {
     const headers = { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': protocol };

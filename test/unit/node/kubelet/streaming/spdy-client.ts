@@ -1,6 +1,13 @@
 /** A SPDY client that behaves as client-go's: no pseudo-headers, and no windows. */
 import { Duplex } from 'node:stream';
-import { controlFrame, dataFrame, FrameDecoder, FrameType, streamIdOf, words } from '../../../../../src/node/kubelet/streaming/spdy/frames.js';
+import {
+  controlFrame,
+  dataFrame,
+  FrameDecoder,
+  FrameType,
+  streamIdOf,
+  words,
+} from '../../../../../src/node/kubelet/streaming/spdy/frames.js';
 import { HeaderEncoder } from '../../../../../src/node/kubelet/streaming/spdy/headers.js';
 
 export const synStream = (id: number, block: Buffer) =>

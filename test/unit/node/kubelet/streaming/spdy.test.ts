@@ -4,8 +4,19 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { deflateSync } from 'node:zlib';
 import fc from 'fast-check';
 import { DICTIONARY } from '../../../../../src/node/kubelet/streaming/spdy/dictionary.js';
-import { controlFrame, dataFrame, FrameDecoder, FrameType, MAX_CONTROL_BYTES, words } from '../../../../../src/node/kubelet/streaming/spdy/frames.js';
-import { HeaderDecoder, HeaderEncoder, MAX_HEADER_BYTES } from '../../../../../src/node/kubelet/streaming/spdy/headers.js';
+import {
+  controlFrame,
+  dataFrame,
+  FrameDecoder,
+  FrameType,
+  MAX_CONTROL_BYTES,
+  words,
+} from '../../../../../src/node/kubelet/streaming/spdy/frames.js';
+import {
+  HeaderDecoder,
+  HeaderEncoder,
+  MAX_HEADER_BYTES,
+} from '../../../../../src/node/kubelet/streaming/spdy/headers.js';
 import { MAX_STREAMS, serveSpdy } from '../../../../../src/node/kubelet/streaming/spdy/session.js';
 import type { SpdyStream } from '../../../../../src/node/kubelet/streaming/spdy/stream.js';
 import { SpdyClient, synStream } from './spdy-client.js';
@@ -19,7 +30,9 @@ describe('SPDY frames and headers', () => {
   it('decode the same wherever the bytes are cut', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array(), { minLength: 1 }), fc.integer({ min: 1, max: 40 }), (payloads, step) => {
-        const bytes = Buffer.concat(payloads.flatMap((payload) => [controlFrame(6, payload), dataFrame(1, payload, true)]));
+        const bytes = Buffer.concat(
+          payloads.flatMap((payload) => [controlFrame(6, payload), dataFrame(1, payload, true)]),
+        );
         const decoder = new FrameDecoder();
         const [control, data]: [Buffer[], Buffer[]] = [[], []];
         let pieces: Buffer[] = [];
@@ -43,7 +56,10 @@ describe('SPDY frames and headers', () => {
       fc.asyncProperty(fc.uint8Array(), fc.nat(first.length), async (garbage, kept) => {
         const decoder = new HeaderDecoder();
         for (const block of [Buffer.concat([first.subarray(0, kept), garbage]), Buffer.from(garbage)]) {
-          const failure = await decoder.decode(block).then(() => undefined, (error: { code: string }) => error);
+          const failure = await decoder.decode(block).then(
+            () => undefined,
+            (error: { code: string }) => error,
+          );
           if (!failure) continue;
           assert.equal(failure.code, 'ERR_SPDY_PROTOCOL');
           break;
@@ -103,7 +119,13 @@ describe('a SPDY session', () => {
     client.open({ name: 'b' });
     socket.write(controlFrame(FrameType.reset, words(1, 5)));
     await handled(client);
-    assert.deepEqual(streams.map(({ headers, destroyed }) => [headers['name'], destroyed]), [['a', true], ['b', false]]);
+    assert.deepEqual(
+      streams.map(({ headers, destroyed }) => [headers['name'], destroyed]),
+      [
+        ['a', true],
+        ['b', false],
+      ],
+    );
   });
 
   it('refuses streams past the limit and stays usable', async () => {
@@ -111,7 +133,10 @@ describe('a SPDY session', () => {
     for (let count = 0; count <= MAX_STREAMS; count++) client.open({});
     await handled(client);
     assert.equal(streams.length, MAX_STREAMS);
-    assert.deepEqual(client.received.filter(({ type }) => type === FrameType.reset).map(({ id }) => id), [MAX_STREAMS * 2 + 1]);
+    assert.deepEqual(
+      client.received.filter(({ type }) => type === FrameType.reset).map(({ id }) => id),
+      [MAX_STREAMS * 2 + 1],
+    );
   });
 
   it('buffers little for a slow reader, and loses nothing', async () => {

@@ -10,7 +10,6 @@ import { servePortForward } from '../../../../../src/node/kubelet/streaming/port
 import { serveRemoteCommand, type RemoteRun } from '../../../../../src/node/kubelet/streaming/remote-command.js';
 import { SpdyClient } from './spdy-client.js';
 
-
 /** Unlike `stream/consumers`, leaves the writing side of a duplex stream open. */
 const text = (stream: Readable) =>
   new Promise<string>((resolve) => {
@@ -67,7 +66,9 @@ describe('streaming', () => {
 
   it('runs a command over SPDY and tells its exit code', async () => {
     const connection = await upgraded('/exec', 'v4.channel.k8s.io');
-    const [error, stdin, stdout, stderr] = ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) => connection.open({ streamtype }));
+    const [error, stdin, stdout, stderr] = ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) =>
+      connection.open({ streamtype }),
+    );
     stdin!.end('hello');
     const [out, err, status] = await Promise.all([text(stdout!), text(stderr!), text(error!)]);
     assert.deepEqual([out, err], ['out:hello', 'err']);
