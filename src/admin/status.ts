@@ -18,7 +18,7 @@ export function describeStatus(
   replica: Replica,
   { transport, membership }: StatusSources,
   nowMs: number,
-  storeWarnings: readonly string[],
+  otherWarnings: readonly string[],
 ) {
   const view = replica.view;
   const members = membership.members();
@@ -27,11 +27,12 @@ export function describeStatus(
   const answering = new Set(heard.flatMap((member) => attributesOf(member).answering ?? []));
   const majority = majorityState(replica.registry, view?.voters ?? []);
   const warnings = [
-    ...storeWarnings,
+    ...otherWarnings,
     ...(view ? [] : ['no sequencer is in reach: reads may be old, writes wait']),
     ...(view && !majority.held ? [`${withoutMajority(majority)}: Leases and StatefulSets stay as they are`] : []),
     ...transport.refusals().map(refusalText),
     ...displacedText(replica.registry),
+    ...heard.filter((member) => attributesOf(member).safeMode).map(safeModeText),
     ...missing.map((member) => missingText(member, answering.has(member.name))),
   ];
   return {
@@ -64,6 +65,8 @@ function displacedText(registry: PeerRegistry | undefined): string[] {
     return holder ? [`peer ${peer.id} is no node: ${takenText(peer.name, holder)}`] : [];
   });
 }
+
+const safeModeText = ({ name }: Member) => `peer ${name} is in safe mode: it runs no controllers, scheduler or kubelet`;
 
 function missingText(member: Member, answers: boolean): string {
   const { name } = member;

@@ -27,6 +27,7 @@ import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-event
 import { createApi } from './api.js';
 import type { AgentBase } from './base.js';
 import { runsPods, type AgentConfig } from './config.js';
+import { createContainment, failStopClock, surviveUncaughtErrors, type WatchdogLink } from './containment.js';
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
 import { Certificates } from '../security/identity/certificates.js';
@@ -51,13 +52,19 @@ import type { RunOptions } from './run-options.js';
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
  * it cannot start, or when its disk fails while it runs.
  */
-export async function runAgent(config: AgentConfig, { signal, onProgress, onReady }: RunOptions): Promise<void> {
+export async function runAgent(
+  config: AgentConfig,
+  { signal, onProgress, onReady }: RunOptions,
+  watchdog: WatchdogLink,
+): Promise<void> {
   const log = createLogger({ level: config.logLevel, format: config.logFormat, nowMs: () => systemClock.nowMs() });
   const metrics = new PrometheusMetrics();
   metrics.collectProcess(systemClock);
   const tools = { clock: systemClock, random: systemRandom, log, metrics };
   const tracing = createTracing(tools, config);
   const base: AgentBase = { ...tools, ...(tracing ? { tracer: tracing } : {}) };
+  surviveUncaughtErrors(base);
+  if (config.safeMode) log.warn('safe mode: only the store and the API are started');
   const unraised = runsPods(config) ? raisePriority(config.niceness) : undefined;
   if (unraised !== undefined) log.debug('runs at ordinary priority', { error: errorText(unraised) });
   const kernelEvents = new KernelEvents(base, ADDRESSES_AND_ROUTES);
@@ -69,7 +76,7 @@ export async function runAgent(config: AgentConfig, { signal, onProgress, onRead
   onProgress?.();
   const failure = new AbortController();
   const place = { address, names, kernelEvents };
-  const { agent, replica } = await assemble(base, config, place, enrolment, (error) => failure.abort(error));
+  const { agent, replica } = await assemble(base, config, place, enrolment, watchdog, (error) => failure.abort(error));
   // Also while it starts: some parts do that by asking the sequencer.
   const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => replica.windDown());
   onProgress?.();
@@ -135,6 +142,7 @@ async function assemble(
   config: AgentConfig,
   { address, names, kernelEvents }: Place,
   enrolment: Enrolment,
+  watchdog: WatchdogLink,
   onFailure: (error: unknown) => void,
 ): Promise<{ readonly agent: ServiceGroup; readonly replica: Replica }> {
   const { identity } = enrolment;
@@ -145,10 +153,12 @@ async function assemble(
     apiPort: config.apiPort,
     kubeletPort: config.kubeletPort,
     version: VERSION.gitVersion,
+    ...(config.safeMode ? { safeMode: true } : {}),
   });
   const disk = new SealedDisk(new LevelDisk(join(config.dataDir, 'store')), await storeKeyFor(config.dataDir));
   const seal = new WitnessSeal(identity.clusterSecret);
-  const store = createStore(base, config, enrolment, mesh, registry, disk, seal);
+  const storeBase = { ...base, clock: failStopClock(base.clock, watchdog) };
+  const store = createStore(storeBase, config, enrolment, mesh, registry, disk, seal);
   const { replica } = store;
   const certificates = new Certificates(base, enrolment.ca, identity, {
     dataDir: config.dataDir,
@@ -158,8 +168,14 @@ async function assemble(
   });
   const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, store, registry);
   const { nodeName, peerId } = identity;
-  const nodeDeps = { ...base, client: api.client };
-  const ipv6 = new ClusterIpv6Setting(nodeDeps, { prefix: config.ipv6Prefix, clusterId: identity.clusterId });
+  const apiDeps = { ...base, client: api.client };
+  const containment = createContainment(
+    { ...apiDeps, membership: mesh.membership, ca: enrolment.ca, renewals: certificates, watchdog },
+    config,
+  );
+  const supervised = { ...base, supervisor: containment.supervisor };
+  const nodeDeps = { ...supervised, client: api.client };
+  const ipv6 = new ClusterIpv6Setting(apiDeps, { prefix: config.ipv6Prefix, clusterId: identity.clusterId });
   const nodeSettings: NodeSettings = {
     config,
     nodeName,
@@ -190,11 +206,14 @@ async function assemble(
     { id: peerId, name: nodeName },
     config.dataDir,
   );
-  const server = api.createServer((archive) => node.importImage(archive));
+  const server = api.createServer(
+    (archive) => node.importImage(archive),
+    () => containment.warnings(),
+  );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
     onFailure(new Error(removedText(config.dataDir))),
   );
-  const control = createControlPlane(base, config, { ...enrolment, ipv6 }, mesh, store, api, registry, onFailure);
+  const control = createControlPlane(supervised, config, { ...enrolment, ipv6 }, mesh, store, api, registry, onFailure);
   const damage = new StoreConditions({ ...base, client: api.client, replica }, config.dataDir, identity.nodeName);
   const search = new PeerSearch(
     {
@@ -219,10 +238,8 @@ async function assemble(
     move,
     api.followers,
     server,
-    ipv6,
-    ...control,
-    damage,
-    node,
+    ...containment.services,
+    ...(config.safeMode ? control : [ipv6, ...control, damage, node]),
   ];
   return { agent: new ServiceGroup('agent', services, base.log), replica };
 }

@@ -70,8 +70,11 @@ export interface Api {
   readonly followers: Service;
   /** A client whose writes are refused once the role has another holder. */
   clientFor(role: string, epoch: number): InProcessClient;
-  /** The HTTPS server. */
-  createServer(importImage: (archive: Readable) => Promise<readonly string[]>): ApiServer;
+  /** The HTTPS server. `warnings` are added to those of `skein status`. */
+  createServer(
+    importImage: (archive: Readable) => Promise<readonly string[]>,
+    warnings: () => readonly string[],
+  ): ApiServer;
 }
 
 export function createApi(
@@ -117,7 +120,7 @@ export function createApi(
       ? new ServiceGroup('apiserver-parts', [pipeline.followers, audit.file], base.log)
       : pipeline.followers,
     clientFor: fencedClients(replica, pipeline, random, metrics),
-    createServer: (importImage) =>
+    createServer: (importImage, warnings) =>
       new ApiServer(
         {
           ...pipeline.server,
@@ -139,6 +142,7 @@ export function createApi(
             replica,
             client,
             importImage,
+            warnings,
             {
               registry,
               past: (key) => replica.past(key),
@@ -192,6 +196,7 @@ function createExtension(
   replica: Replica,
   client: InProcessClient,
   importImage: (archive: Readable) => Promise<readonly string[]>,
+  warnings: () => readonly string[],
   { sessions, ...history }: HistoryDeps & { readonly sessions: Sessions },
   logs: LogsDeps,
 ): PathExtension {
@@ -220,7 +225,11 @@ function createExtension(
   };
   return createAdminApi({
     caPem: identity.caCertPem,
-    status: () => describeStatus(clusterId, replica, mesh, clock.monotonicMs(), storeWarnings(config.dataDir, replica)),
+    status: () =>
+      describeStatus(clusterId, replica, mesh, clock.monotonicMs(), [
+        ...storeWarnings(config.dataDir, replica),
+        ...warnings(),
+      ]),
     join: (body, witness) => handleJoin(joinDeps, body, witness),
     tokens: {
       create: async (ttlSeconds) => {

@@ -4,6 +4,7 @@ import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import type { Random } from '../base/random.js';
 import type { Tracer } from '../base/tracing.js';
+import type { Supervisor } from '../client/supervisor.js';
 import type { PrometheusMetrics } from '../observability/metrics.js';
 
 export interface ComponentBase {
@@ -13,6 +14,8 @@ export interface ComponentBase {
   readonly metrics: Metrics;
   /** Absent where nothing is traced. */
   readonly tracer?: Tracer;
+  /** Absent where work is not watched. */
+  readonly supervisor?: Supervisor;
 }
 
 export interface AgentBase extends ComponentBase {

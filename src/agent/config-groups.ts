@@ -30,7 +30,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'ingressHttpsPort',
     'ingressAccessLog',
   ],
-  'When machines fail': ['tolerationSeconds', 'silentSeconds', 'ack', 'fsync', 'tombstoneRetentionHours'],
+  'When machines fail': ['tolerationSeconds', 'silentSeconds', 'ack', 'fsync', 'tombstoneRetentionHours', 'safeMode'],
   'Logs and audit': [
     'logLevel',
     'logFormat',

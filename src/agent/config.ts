@@ -151,6 +151,11 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       'Scheduling priority of the agent, as nice(1) has it: heartbeats must be on time on a busy machine; needs root, runtime docker only',
     ),
+  safeMode: flag
+    .default(false)
+    .describe(
+      'Start only the store and the API: no controllers, scheduler or kubelet. Running containers are left alone. For deleting an object that keeps crashing the agent',
+    ),
   chaos: flag
     .default(false)
     .describe('Let cluster administrators kill, pause or cut off this peer by skein chaos, to see the cluster go on'),

@@ -23,7 +23,12 @@ import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { createMergeReporter } from '../cluster/partition-warnings.js';
 import { dnsIp, kubernetesIp } from './identity.js';
-import { createApiEndpoints, createMachineWatch, createNodeLiveness, deadNodes } from '../cluster/liveness.js';
+import {
+  createApiEndpoints,
+  createMachineWatch,
+  createNodeLiveness,
+  nodesWithoutKubelet,
+} from '../cluster/liveness.js';
 import { machinePorts, type MachinePorts } from './machine-ports.js';
 import type { MeshView } from './mesh.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
@@ -45,6 +50,7 @@ export type ControlPlaneSettings = Pick<
   AgentConfig,
   'eventTtlMinutes' | 'silentSeconds' | 'ingress' | 'ingressHttpPort' | 'ingressHttpsPort' | 'loadBalancer'
 > &
+  Partial<Pick<AgentConfig, 'safeMode'>> &
   MachinePorts;
 
 type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorizer' | 'aggregation' | 'metricsApis'> & {
@@ -65,7 +71,7 @@ export function createControlPlane(
   const { clock, log, metrics } = base;
   const { transport, membership } = mesh;
   const watch = createMachineWatch(base, mesh, replica);
-  const factories = roleFactories(base, settings, authority, mesh, watch, api, registry);
+  const factories = settings.safeMode ? {} : roleFactories(base, settings, authority, mesh, watch, api, registry);
   const roles = new RoleRunner(clock, transport.self.id, factories, log);
   const place = {
     isSequencer: () => replica.currentMode === 'leading',
@@ -96,6 +102,7 @@ export function createControlPlane(
       return Promise.resolve();
     },
   };
+  if (settings.safeMode) return [watch, listeners];
   return [watch, roles, leases.controller, minority, listeners];
 }
 
@@ -109,12 +116,14 @@ function roleFactories(
   registry: KindRegistry,
 ): Record<string, RoleFactory> {
   const { clusterCidr, serviceCidr } = identity;
-  const unreachable = deadNodes(membership);
+  const unreachable = nodesWithoutKubelet(membership);
   const silentMs = settings.silentSeconds * 1_000;
+  const scoped = (scope: string) => (base.supervisor ? { ...base, supervisor: { ...base.supervisor, scope } } : base);
   return {
-    scheduler: (epoch) => createScheduler({ ...base, client: api.clientFor('scheduler', epoch), unreachable }),
+    scheduler: (epoch) =>
+      createScheduler({ ...scoped('scheduler'), client: api.clientFor('scheduler', epoch), unreachable }),
     controllers: (epoch) => {
-      const environment = { ...base, client: api.clientFor('controllers', epoch) };
+      const environment = { ...scoped('controllers'), client: api.clientFor('controllers', epoch) };
       const nodes = new Informer<Node>(environment, NODES);
       const controllers = createControllers(environment, {
         nodeLiveness: createNodeLiveness(membership, watch),

@@ -3,7 +3,8 @@
  * loop. A controller only says what wakes it and what one reconcile does.
  *
  * Guarantees: `reconcile` never runs twice at once for one key; a key added during its own reconcile runs again; an error
- * is retried with exponential back-off, unless it says that the namespace is going; nothing is reconciled before all informers have synced.
+ * is retried with exponential back-off, unless it says that the namespace is going; nothing is reconciled before all informers have synced;
+ * a quarantined key is skipped.
  */
 import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -12,6 +13,8 @@ import type { Metrics } from '../base/metrics.js';
 import { WorkQueue } from './work-queue.js';
 import { isConflict, isNamespaceTerminating } from '../api/errors.js';
 import { queueMetrics, type QueueMetrics } from './queue-metrics.js';
+import { runQueueWorker } from './queue-worker.js';
+import { unsupervised, type Subject, type Supervisor } from './supervisor.js';
 
 export interface ReconcileResult {
   /** Run this key again after so many milliseconds even if nothing changes. */
@@ -22,6 +25,7 @@ export interface ControllerDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
+  readonly supervisor?: Supervisor;
 }
 
 export interface ControllerOptions {
@@ -29,7 +33,12 @@ export interface ControllerOptions {
   /** How many different keys may be reconciled at once; 1 unless told. */
   readonly workers?: number;
   /** Nothing runs until these resolve. */
-  readonly waitFor: readonly { readonly synced: Promise<void> }[];
+  readonly waitFor: readonly { readonly synced: Promise<void>; subject?(key: string): Subject | undefined }[];
+  /**
+   * The object to quarantine if the reconcile of this key spins or allocates without bound. By default, the object that
+   * the first informer of `waitFor` holds under the key.
+   */
+  readonly subject?: (key: string) => Subject | undefined;
   /** Reads everything anew, acts, and returns. Must be idempotent. */
   reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void>;
 }
@@ -73,8 +82,8 @@ export class Controller implements Service {
     await Promise.all(Array.from({ length: this.options.workers ?? 1 }, () => this.work()));
   }
 
-  private async work(): Promise<void> {
-    const { metrics, clock, log } = this.deps;
+  private work(): Promise<void> {
+    const { metrics, clock, log, supervisor = unsupervised } = this.deps;
     const total = metrics.counter('skein_controller_reconcile_total', 'Reconciles by controller and result', [
       'controller',
       'result',
@@ -82,30 +91,34 @@ export class Controller implements Service {
     const seconds = metrics.histogram('skein_controller_reconcile_seconds', 'Duration of one reconcile', {
       labelNames: ['controller'],
     });
-    for (let key = await this.queue.take(); key !== undefined; key = await this.queue.take()) {
-      const began = clock.monotonicMs();
-      try {
-        const result = await this.options.reconcile(key, this.abort.signal);
-        this.queue.forget(key);
-        if (result?.requeueAfterMs !== undefined) this.queue.addAfter(key, result.requeueAfterMs);
-        total.inc({ controller: this.name, result: 'success' });
-      } catch (error) {
-        // What is in a namespace that is going cannot be made any more: trying again would go on until it is gone.
-        if (isNamespaceTerminating(error) && key.includes('/')) {
-          this.queue.forget(key);
-        } else if (!this.abort.signal.aborted) {
-          total.inc({ controller: this.name, result: 'error' });
-          // A conflict only says that our cache was behind: ordinary, and cured by trying again.
-          const level = isConflict(error) ? 'debug' : 'warn';
-          log[level]('reconcile failed, will retry', { controller: this.name, key, error: errorText(error) });
-          this.queue.addRateLimited(key);
+    return runQueueWorker(this.queue, supervisor, {
+      describe: (key) => ({ component: this.name, key, subject: this.subjectOf(key) }),
+      process: async (key) => {
+        const began = clock.monotonicMs();
+        try {
+          const result = await this.options.reconcile(key, this.abort.signal);
+          if (result?.requeueAfterMs !== undefined) this.queue.addAfter(key, result.requeueAfterMs);
+          total.inc({ controller: this.name, result: 'success' });
+        } finally {
+          const took = (clock.monotonicMs() - began) / 1000;
+          seconds.observe(took, { controller: this.name });
+          this.measures.worked(took);
         }
-      } finally {
-        const took = (clock.monotonicMs() - began) / 1000;
-        seconds.observe(took, { controller: this.name });
-        this.measures.worked(took);
-        this.queue.done(key);
-      }
-    }
+      },
+      failed: (key, error) => {
+        // Nothing can be created in a terminating namespace: retries would go on until it is gone.
+        if (this.abort.signal.aborted || (isNamespaceTerminating(error) && key.includes('/'))) return 'drop';
+        total.inc({ controller: this.name, result: 'error' });
+        // A conflict only says that our cache was behind: ordinary, and cured by trying again.
+        const level = isConflict(error) ? 'debug' : 'warn';
+        log[level]('reconcile failed, will retry', { controller: this.name, key, error: errorText(error) });
+        return 'retry';
+      },
+    });
+  }
+
+  private subjectOf(key: string): Subject | undefined {
+    const { subject, waitFor } = this.options;
+    return subject ? subject(key) : waitFor[0]?.subject?.(key);
   }
 }

@@ -4,10 +4,11 @@
  *
  * Guarantees: after `synced`, the cache holds everything the first list returned; handlers run in revision order on the
  * event loop's turn in which the change arrived; a lost watch is resumed, or replaced by a new list whose differences
- * are delivered as events. Memory is bounded by the number of objects that match.
+ * are delivered as events. Memory is bounded by the number of objects that match. A handler that throws affects neither
+ * the other handlers nor the watch. An object that is quarantined for this informer is in the cache, but handlers do not hear of it.
  */
 import { backoffMs } from '../base/backoff.js';
-import type { Clock } from '../base/clock.js';
+import type { Cancel, Clock } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
@@ -17,6 +18,7 @@ import { isExpired, isNotFound } from '../api/errors.js';
 import { groupResourceOf, type ResourceRef } from '../api/resource.js';
 import type { Client } from './client.js';
 import { ObjectIndex } from './object-index.js';
+import { QUARANTINE_RECHECK_MS, unsupervised, type Subject, type Supervisor, type WorkItem } from './supervisor.js';
 
 export interface InformerHandler<T> {
   /** `previous` is absent for an object that is new to this cache. */
@@ -30,6 +32,13 @@ export interface Lister<T> {
   list(namespace?: string): T[];
   /** Objects for which the index function of that name returned `value`. */
   byIndex(index: string, value: string): T[];
+}
+
+export interface InformerDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly supervisor?: Supervisor;
 }
 
 export interface InformerOptions<T> {
@@ -53,13 +62,20 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
   private readonly abort = new AbortController();
   private running: Promise<void> | undefined;
   private isSynced = false;
+  private readonly supervisor: Supervisor;
+  private readonly component: string;
+  /** Keys of quarantined objects, with the last version that the handlers heard of. */
+  private readonly withheld = new Map<string, T | undefined>();
+  private cancelRecheck: Cancel | undefined;
 
   constructor(
-    private readonly deps: { readonly client: Client; readonly clock: Clock; readonly log: Logger },
+    private readonly deps: InformerDeps,
     readonly resource: ResourceRef,
     private readonly options: InformerOptions<T> = {},
   ) {
     this.name = `informer/${groupResourceOf(resource)}`;
+    this.supervisor = deps.supervisor ?? unsupervised;
+    this.component = `${this.supervisor.scope}/${this.name}`;
     const functions = Object.entries(options.indexes ?? {});
     this.indexes = new Map(functions.map(([name, valuesOf]) => [name, new ObjectIndex(valuesOf, this.objects)]));
   }
@@ -76,7 +92,11 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
   /** Adds a handler; one added after the start gets the present objects at once. */
   addHandler(handler: InformerHandler<T>): void {
     this.handlers.push(handler);
-    for (const object of this.objects.values()) handler.onUpsert?.(object, undefined);
+    for (const [key, object] of this.objects) {
+      const item = this.itemOf(key, object);
+      if (!this.withheld.has(key) && this.supervisor.isQuarantined(item)) this.withhold(key, object);
+      if (!this.withheld.has(key)) this.tell(item, [handler], () => handler.onUpsert?.(object, undefined));
+    }
   }
 
   /** Begins in the background; wait for {@link synced}. */
@@ -87,11 +107,18 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
 
   async stop(): Promise<void> {
     this.abort.abort(new Error('informer stopped'));
+    this.cancelRecheck?.();
     await this.running;
   }
 
   get(namespace: string, name: string): T | undefined {
     return this.objects.get(namespace ? `${namespace}/${name}` : name);
+  }
+
+  /** The object with this key (`namespace/name`, or `name`), as what some work is about. */
+  subject(key: string): Subject | undefined {
+    const object = this.objects.get(key);
+    return object && { resource: this.resource, object };
   }
 
   list(namespace?: string): T[] {
@@ -188,29 +215,73 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     const previous = this.objects.get(key);
     if (previous && previous.metadata.resourceVersion === object.metadata.resourceVersion) return;
     this.objects.set(key, object);
-    for (const index of this.indexes.values()) index.replace(key, previous, object);
-    this.tell((handler) => handler.onUpsert?.(object, previous));
-  }
-
-  /** One handler's error is not the others' affair, nor the watch's. */
-  private tell(event: (handler: InformerHandler<T>) => void): void {
-    for (const handler of this.handlers) {
-      try {
-        event(handler);
-      } catch (error) {
-        this.deps.log.error('informer handler failed', {
-          resource: groupResourceOf(this.resource),
-          error: errorText(error),
-        });
-      }
-    }
+    this.reindex(key, previous, object);
+    this.deliver(key, object, this.withheld.has(key) ? this.withheld.get(key) : previous);
   }
 
   private remove(key: string, last: T): void {
     const previous = this.objects.get(key);
     if (!previous) return;
     this.objects.delete(key);
-    for (const index of this.indexes.values()) index.replace(key, previous, undefined);
-    this.tell((handler) => handler.onDelete?.(last));
+    this.reindex(key, previous, undefined);
+    const known = this.withheld.has(key) ? this.withheld.get(key) : last;
+    this.withheld.delete(key);
+    if (known) this.tell(this.itemOf(key, known), this.handlers, (handler) => handler.onDelete?.(known));
+  }
+
+  private reindex(key: string, previous: T | undefined, object: T | undefined): void {
+    for (const index of this.indexes.values()) {
+      try {
+        index.replace(key, previous, object);
+      } catch (error) {
+        this.logFailure('informer index failed', key, error);
+      }
+    }
+  }
+
+  private deliver(key: string, object: T, previous: T | undefined): void {
+    if (this.handlers.length === 0) return;
+    const item = this.itemOf(key, object);
+    if (this.supervisor.isQuarantined(item)) {
+      this.withhold(key, previous);
+      return;
+    }
+    this.withheld.delete(key);
+    this.tell(item, this.handlers, (handler) => handler.onUpsert?.(object, previous));
+  }
+
+  private withhold(key: string, known: T | undefined): void {
+    this.withheld.set(key, known);
+    this.cancelRecheck ??= this.deps.clock.timer(QUARANTINE_RECHECK_MS, () => {
+      this.cancelRecheck = undefined;
+      for (const [withheldKey, previous] of this.withheld) {
+        const object = this.objects.get(withheldKey);
+        if (object) this.deliver(withheldKey, object, previous);
+      }
+    });
+  }
+
+  private tell(
+    item: WorkItem,
+    handlers: readonly InformerHandler<T>[],
+    event: (handler: InformerHandler<T>) => void,
+  ): void {
+    this.supervisor.runSync(item, () => {
+      for (const handler of handlers) {
+        try {
+          event(handler);
+        } catch (error) {
+          this.logFailure('informer handler failed', item.key, error);
+        }
+      }
+    });
+  }
+
+  private itemOf(key: string, object: T): WorkItem {
+    return { component: this.component, key, subject: { resource: this.resource, object } };
+  }
+
+  private logFailure(message: string, key: string, error: unknown): void {
+    this.deps.log.error(message, { resource: groupResourceOf(this.resource), key, error: errorText(error) });
   }
 }

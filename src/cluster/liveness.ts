@@ -21,6 +21,8 @@ export interface PeerAttributes {
   readonly witness?: boolean;
   /** Another machine is the node of its name: it stands for none. */
   readonly displaced?: boolean;
+  /** It runs only the store and the API, so it takes no roles and no pods. */
+  readonly safeMode?: boolean;
   /** Silent peers whose machines answer this one. */
   readonly answering?: readonly string[];
 }
@@ -173,8 +175,14 @@ export function createApiEndpoints(membership: MembershipView): ApiEndpoints {
   };
 }
 
-/** Names of the nodes whose every known peer is dead, for who asks with each write: found again only after a change. */
-export function deadNodes(membership: MembershipView): () => ReadonlySet<string> {
+/** Names of the nodes whose every known peer is dead. Cached, because every write asks. */
+export const deadNodes = (membership: MembershipView) => nodesWhere(membership, ({ liveness }) => liveness === 'dead');
+
+/** Names of the nodes on which no kubelet runs now: dead, or in safe mode. */
+export const nodesWithoutKubelet = (membership: MembershipView) =>
+  nodesWhere(membership, (member) => member.liveness === 'dead' || attributesOf(member).safeMode === true);
+
+function nodesWhere(membership: MembershipView, holds: (member: Member) => boolean): () => ReadonlySet<string> {
   let known: ReadonlySet<string> | undefined;
   membership.onChange(() => {
     known = undefined;
@@ -182,9 +190,9 @@ export function deadNodes(membership: MembershipView): () => ReadonlySet<string>
   return () => {
     if (known) return known;
     const members = nodesOf(membership);
-    const dead = new Set(members.filter(({ liveness }) => liveness === 'dead').map(({ name }) => name));
-    for (const { name, liveness } of members) if (liveness !== 'dead') dead.delete(name);
-    known = dead;
-    return dead;
+    const names = new Set(members.filter(holds).map(({ name }) => name));
+    for (const member of members) if (!holds(member)) names.delete(member.name);
+    known = names;
+    return names;
   };
 }

@@ -53,6 +53,8 @@ export function createPeerNetwork(
   return {
     self,
     isWitness,
+    declinesRoles: (peer) =>
+      membership.members().some(({ id, attributes }) => id === peer && attributes['safeMode'] === true),
     send(to, content) {
       const toWitness = isWitness(to);
       const message = seal && toWitness ? seal.closed(content) : content;

@@ -112,12 +112,13 @@ async function runUntilStopped(
     saveMemory();
   } else compileWhatIsBusy(systemClock);
   keepAllocatorToItself();
-  keepCompiledCode(config.dataDir);
+  // A full agent does this in its own thread.
+  if (config.witness) keepCompiledCode(config.dataDir);
   const systemd = new SystemdNotifier({ clock: systemClock, command: systemCommand }, context.env['NOTIFY_SOCKET']);
   systemd.progress();
   const runAgent = config.witness
     ? (await import('../../agent/witness/witness.js')).runWitness
-    : (await import('../../agent/agent.js')).runAgent;
+    : (await import('../../agent/watchdog.js')).runWatchedAgent;
   systemd.progress();
   const stop = new AbortController();
   const onSignal = (name: NodeJS.Signals) => {

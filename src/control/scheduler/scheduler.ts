@@ -20,6 +20,7 @@ import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
 import { NAMESPACES, NODES, PODDISRUPTIONBUDGETS, PODS, SERVICES } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
+import { unsupervised, type Supervisor } from '../../client/supervisor.js';
 import { ClusterState } from './cluster-state.js';
 import { filtersWith } from './filters/default-filters.js';
 import { reachable } from './filters/reachable.js';
@@ -43,6 +44,7 @@ export interface SchedulerDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
+  readonly supervisor?: Supervisor;
   /** Breaks ties between equally good nodes. */
   readonly random: Random;
   /** Names of the nodes known to be dead right now; absent: only taints tell. */
@@ -206,10 +208,30 @@ class Scheduler implements Service {
       if (this.preemptor.size >= this.options.maxPreemptions) return false;
       const entry = this.queue.take();
       if (!entry) return false;
-      this.decide(entry);
+      this.attempt(entry);
       if (clock.monotonicMs() - began >= this.options.turnMs) return true;
     }
     return true;
+  }
+
+  /** A pod that is quarantined, or whose decision throws, is retried with back-off and holds up no other. */
+  private attempt(entry: Entry): void {
+    const { supervisor = unsupervised, log } = this.deps;
+    const { pod, key } = entry.info;
+    const item = { component: 'scheduler', key, subject: this.informers.pods.subject(key) };
+    if (supervisor.isQuarantined(item)) {
+      this.queue.retry(entry);
+      return;
+    }
+    try {
+      supervisor.runSync(item, () => this.decide(entry));
+    } catch (error) {
+      this.metrics.attempted('error');
+      if (this.state.isAssumed(key)) this.state.removePod(key);
+      this.queue.retry(entry);
+      log.error('scheduling failed, will retry', { pod: key, error: errorText(error) });
+      this.reporter.failed(pod, `internal error: ${errorText(error)}`, false);
+    }
   }
 
   private decide(entry: Entry): void {

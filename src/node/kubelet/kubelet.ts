@@ -13,6 +13,8 @@ import { errorText, type Logger } from '../../base/log.js';
 import { noMetrics, type Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import { within, type Tracer } from '../../base/tracing.js';
+import { runQueueWorker } from '../../client/queue-worker.js';
+import { unsupervised, type Supervisor } from '../../client/supervisor.js';
 import { WorkQueue } from '../../client/work-queue.js';
 import { PODS } from '../../api/resource.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
@@ -55,6 +57,7 @@ export interface KubeletDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly metrics?: Metrics;
+  readonly supervisor?: Supervisor;
   /** Says when work on a pod is traced. */
   readonly tracer?: Tracer;
   /** This node's object, for the node's own admission; undefined while it is not registered. */
@@ -105,6 +108,8 @@ export class Kubelet implements Service {
   private readonly states = new Map<string, PodState>();
   private readonly metrics: KubeletMetrics;
   private readonly refreshedMs = new Map<string, number>();
+  /** Quarantined pods that this node is done with; only finalizers keep them. */
+  private readonly released = new WeakSet<PodState>();
   private readonly cancels: Cancel[] = [];
   private loops: Promise<void>[] = [];
   private knowsPods = false;
@@ -275,18 +280,41 @@ export class Kubelet implements Service {
     this.queue.add(state.uid);
   }
 
-  private async work(): Promise<void> {
-    for (let uid = await this.queue.take(); uid !== undefined; uid = await this.queue.take()) {
-      try {
-        await this.syncMeasured(uid);
-        this.queue.forget(uid);
-      } catch (error) {
+  private work(): Promise<void> {
+    return runQueueWorker(this.queue, this.deps.supervisor ?? unsupervised, {
+      describe: (uid) => {
+        const state = this.states.get(uid);
+        return { component: 'kubelet', key: uid, subject: state && { resource: PODS, object: state.pod } };
+      },
+      process: (uid) => this.syncMeasured(uid),
+      skipped: (uid) => this.removeQuarantined(uid),
+      failed: (uid, error) => {
         this.deps.log.warn('pod not synced, trying again', { uid, error: errorText(error) });
-        this.queue.addRateLimited(uid);
-      } finally {
-        this.queue.done(uid);
-      }
-    }
+        return 'retry';
+      },
+    });
+  }
+
+  /** A quarantined pod can still be deleted: it is removed like an orphan, without a look at its spec. */
+  private async removeQuarantined(uid: string): Promise<void> {
+    const state = this.states.get(uid);
+    if (!state) return;
+    const isDue = state.pod.metadata.deletionTimestamp !== undefined && !this.released.has(state);
+    if (!state.removed && !isDue) return;
+    const { namespace = '', name = '', deletionGracePeriodSeconds = 30 } = state.pod.metadata;
+    const pod = orphan(uid, namespace, name, deletionGracePeriodSeconds);
+    const { gone } = await this.worker.sync({ ...state, pod, known: pod, removed: true });
+    if (!gone) return;
+    if (state.removed) return this.forget(uid);
+    await this.deps.client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid } });
+    this.released.add(state);
+  }
+
+  private forget(uid: string): void {
+    this.prober.forget(uid);
+    this.metrics.forget(uid);
+    this.states.delete(uid);
+    this.refreshedMs.delete(uid);
   }
 
   private async syncMeasured(uid: string): Promise<void> {
@@ -315,10 +343,7 @@ export class Kubelet implements Service {
     await this.refreshVolumes(state);
     const { requeueAfterMs, gone } = await this.worker.sync(state);
     if (gone) {
-      this.prober.forget(uid);
-      this.metrics.forget(uid);
-      this.states.delete(uid);
-      this.refreshedMs.delete(uid);
+      this.forget(uid);
       return;
     }
     const resyncMs = this.options.resyncMs ?? 60_000;

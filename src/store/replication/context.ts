@@ -27,6 +27,8 @@ export interface PeerNetwork {
   formatsOf(peer: string): VersionRange | undefined;
   /** Whether a peer, or this one, is a witness: it votes and keeps what is ordered, and never orders itself. Nobody is unless told. */
   isWitness?(peer: string): boolean;
+  /** Whether a peer would not run a control-plane role that it was given. */
+  declinesRoles?(peer: string): boolean;
   onChange(listener: () => void): () => void;
 }
 
@@ -116,6 +118,7 @@ export interface ReplicaContext {
   nameOf(peer: string): string | undefined;
   formatsOf(peer: string): VersionRange | undefined;
   isWitness(peer: string): boolean;
+  declinesRoles?(peer: string): boolean;
   /** What a merge overrode, once. */
   onMerge(report: MergeReport): void;
 }

@@ -366,7 +366,7 @@ export class LeaderTerm {
     const version = this.current.version + 1;
     // Unique along this line of views: the epoch rises with every term, the version within it.
     const roleEpoch = this.epoch.n * 65_536 + version;
-    const able = voters.filter((peer) => !this.context.isWitness(peer));
+    const able = voters.filter((peer) => !this.context.isWitness(peer) && !this.context.declinesRoles?.(peer));
     const assigned = assignRoles(options.roles, self, able, this.current.roles, roleEpoch);
     const roles = renewRoles
       ? Object.fromEntries(Object.entries(assigned).map(([name, { holder }]) => [name, { holder, epoch: roleEpoch }]))

@@ -117,6 +117,7 @@ export class Replica implements Service, ObjectStore {
       nameOf: (peer) => network.nameOf(peer),
       formatsOf: (peer) => network.formatsOf(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
+      declinesRoles: (peer) => network.declinesRoles?.(peer) ?? false,
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
     };
     const electionState = new ElectionState(context, settings.mayFound, {

@@ -69,6 +69,7 @@ class GarbageCollector {
       name: 'garbagecollector',
       workers: options.workers ?? 10,
       waitFor: members.map(({ informer }) => informer),
+      subject: (key) => this.graph.get(key),
       reconcile: (key) => this.reconcile(key),
     });
     for (const member of members) this.listen(member);

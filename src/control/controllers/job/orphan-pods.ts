@@ -25,7 +25,7 @@ export function orphanedJobPodsController(deps: SharedDeps): Controller {
   const controller = new Controller(deps, {
     name: 'job-orphaned-pods',
     workers: 2,
-    waitFor: [jobs, pods],
+    waitFor: [pods, jobs],
     reconcile: (key) => release(deps, jobs, pods, key),
   });
   pods.addHandler({

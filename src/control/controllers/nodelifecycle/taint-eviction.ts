@@ -55,7 +55,7 @@ export function taintEvictionController(
   /** Pods to be evicted sometime, with when that was first seen, in milliseconds since the epoch. */
   const scheduled = new Map<string, number>();
   let nextEvictionMs = 0;
-  const waitFor = [nodes, pods, claims, volumes];
+  const waitFor = [pods, nodes, claims, volumes];
   const controller = new Controller(deps, { name: 'taint-eviction', workers: 4, waitFor, reconcile });
   const wakeNode = (name: string) => {
     for (const pod of pods.byIndex(BY_NODE, name)) controller.queue.add(keyOf(pod));

@@ -51,6 +51,8 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   const controller = new Controller(deps, {
     name: 'persistentvolume-binder',
     waitFor: [claims, volumes, classes, pods, nodes],
+    subject: (key) =>
+      key.startsWith(VOLUME) ? volumes.subject(key.slice(VOLUME.length)) : claims.subject(key.slice(CLAIM.length)),
     reconcile,
   });
   const { queue } = controller;

@@ -8,7 +8,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import { keyOf, type KubeObject } from '../../../api/object.js';
 import { groupResourceOf, PODS, type ResourceRef } from '../../../api/resource.js';
 import type { Pod, ResourceQuota } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -47,6 +47,10 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
     name: 'resourcequota',
     workers: options.workers ?? 5,
     waitFor: [quotas],
+    subject: (namespace) => {
+      const [object] = quotas.byIndex(BY_NAMESPACE, namespace).toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
+      return object && { resource: RESOURCEQUOTAS, object };
+    },
     reconcile,
   });
 

@@ -64,7 +64,7 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
   const classes = deps.informers.of<VolumeSnapshotClass>(VOLUMESNAPSHOTCLASSES);
   const controller = new Controller(deps, {
     name: 'volumesnapshot',
-    waitFor: [claims, volumes, snapshots, contents, classes],
+    waitFor: [snapshots, claims, volumes, contents, classes],
     reconcile,
   });
   const wake = ({ spec }: VolumeSnapshotContent) => {

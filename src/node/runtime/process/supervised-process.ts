@@ -1,6 +1,7 @@
 /** Starting, watching and signalling supervised processes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { abortReason, type Clock } from '../../../base/clock.js';
 import { RuntimeError } from '../runtime.js';
@@ -90,7 +91,10 @@ export async function bootId(): Promise<string> {
 /** Whether its supervisor lives. */
 export function isSupervised(state: SupervisedState): boolean {
   try {
-    return state.supervisorPid > 0 && process.kill(state.supervisorPid, 0);
+    if (state.supervisorPid <= 0) return false;
+    // One that an earlier agent thread of this process started is never reaped, and a signal would still reach it.
+    const stat = readFileSync(`/proc/${state.supervisorPid}/stat`, 'latin1');
+    return stat[stat.lastIndexOf(')') + 2] !== 'Z';
   } catch {
     return false;
   }

@@ -1,0 +1,60 @@
+/** Entry point of the thread in which the agent runs, under the watchdog in the main thread (`watchdog.ts`). */
+import { getHeapStatistics } from 'node:v8';
+import { parentPort, resourceLimits, workerData } from 'node:worker_threads';
+import { systemClock } from '../base/clock.js';
+import { errorText } from '../base/log.js';
+import { keepCompiledCode } from '../host/compiled-code.js';
+import { ownThreadPath, threadCpuMs } from '../host/watchdog/thread-cpu.js';
+import { WorkBoard } from '../host/watchdog/work-board.js';
+import { WorkTracker } from '../host/watchdog/work-tracker.js';
+import type { WatchdogLink } from './containment.js';
+import { STOP, type AgentThreadData, type FromAgentThread } from './thread-protocol.js';
+
+async function run(): Promise<void> {
+  const port = parentPort;
+  if (!port) throw new Error('the agent thread must be started by the watchdog');
+  const post = (message: FromAgentThread) => port.postMessage(message);
+  const { config, board, unpublished, restarts } = workerData as AgentThreadData;
+  const stop = new AbortController();
+  port.on('message', (message) => message === STOP && stop.abort(new Error('the agent was asked to stop')));
+  keepCompiledCode(config.dataDir);
+  const { runAgent } = await import('./agent.js');
+
+  const tracker = new WorkTracker(systemClock, new WorkBoard(board));
+  tracker.start();
+  const threadPath = ownThreadPath();
+  post({ type: 'loaded', threadPath, facts: { heapLimitBytes: heapLimitBytes(), loadCpuMs: threadCpuMs(threadPath) } });
+
+  const watchdog: WatchdogLink = {
+    tracker,
+    unpublished,
+    restarts,
+    setContacts: (contacts) => post({ type: 'contacts', contacts }),
+    crash: (cause) => {
+      post({ type: 'crashed', reason: (cause instanceof Error && cause.stack) || errorText(cause) });
+      // In a worker thread this ends the thread only.
+      process.exit(1);
+    },
+  };
+  let error: Error | undefined;
+  try {
+    const [onProgress, onReady] = [() => post({ type: 'progress' }), () => post({ type: 'ready' })];
+    await runAgent(config, { signal: stop.signal, onProgress, onReady }, watchdog);
+  } catch (thrown) {
+    // A cause may hold values that cannot be sent to another thread.
+    error = new Error(thrown instanceof Error ? thrown.message : String(thrown));
+    if (thrown instanceof Error && thrown.stack) error.stack = thrown.stack;
+  }
+  // A thread's output goes through the main thread: wait until it has arrived.
+  await Promise.all([process.stdout, process.stderr].map((stream) => new Promise((done) => stream.write('', done))));
+  post({ type: 'ended', error });
+  process.exit(0);
+}
+
+/** The old generation's limit: V8 gives up when that is full, however empty the young generation is. */
+function heapLimitBytes(): number {
+  const total = getHeapStatistics().heap_size_limit;
+  return Math.max(total - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20, total / 2);
+}
+
+await run();

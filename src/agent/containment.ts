@@ -1,0 +1,115 @@
+/** Wires fault containment into the agent: the quarantine, supervisors for components, and the link to the watchdog. */
+import type { Clock } from '../base/clock.js';
+import type { Service } from '../base/lifecycle.js';
+import { errorText } from '../base/log.js';
+import type { TlsMaterial, TlsRenewals } from '../base/tls.js';
+import type { Client } from '../client/client.js';
+import type { Supervisor } from '../client/supervisor.js';
+import { attributesOf } from '../cluster/liveness.js';
+import type { PeerContacts } from '../cluster/quarantine/peer-notifier.js';
+import { PendingRecords } from '../cluster/quarantine/pending-records.js';
+import { Quarantine } from '../cluster/quarantine/quarantine.js';
+import type { QuarantineRecord } from '../cluster/quarantine/record.js';
+import { createSupervisor } from '../cluster/quarantine/supervisor.js';
+import type { WorkTracker } from '../host/watchdog/work-tracker.js';
+import type { MembershipView } from '../p2p/membership-view.js';
+import { ADMIN, type ClusterCa } from '../security/ca/authority.js';
+import type { ComponentBase } from './base.js';
+import type { AgentConfig } from './config.js';
+
+/** What the agent thread has of the watchdog. */
+export interface WatchdogLink {
+  readonly tracker: WorkTracker;
+  /** Quarantine records that may not be in the store yet. */
+  readonly unpublished: readonly QuarantineRecord[];
+  readonly restarts: number;
+  setContacts(contacts: PeerContacts): void;
+  /** Ends the agent thread at once; the watchdog starts a new one. */
+  crash(cause: unknown): never;
+}
+
+export interface Containment {
+  /** To be started after the store and before any supervised component. */
+  readonly services: readonly Service[];
+  readonly supervisor: Supervisor;
+  /** Lines for `skein status`. */
+  warnings(): string[];
+}
+
+interface ContainmentDeps extends ComponentBase {
+  readonly client: Client;
+  readonly membership: MembershipView;
+  readonly ca: Pick<ClusterCa, 'issueClient' | 'certPem'>;
+  readonly renewals: TlsRenewals;
+  readonly watchdog: WatchdogLink;
+}
+
+export function createContainment(deps: ContainmentDeps, config: AgentConfig): Containment {
+  const { watchdog } = deps;
+  const files = new PendingRecords(config.dataDir, deps.log);
+  const quarantine = new Quarantine({ ...deps, files }, config.name, watchdog.unpublished);
+  deps.metrics
+    .counter('skein_agent_restarts_total', 'Restarts of the agent by its watchdog, within this process')
+    .inc({}, watchdog.restarts);
+  return {
+    services: [quarantine, shareContacts(deps, config.certificateHours * 3_600_000)],
+    supervisor: createSupervisor(watchdog.tracker, quarantine),
+    warnings: () => quarantine.warnings(),
+  };
+}
+
+/** From now on, an exception that nothing catches is logged and counted, and ends only the callback or promise it came from. */
+export function surviveUncaughtErrors({ log, metrics }: ComponentBase): void {
+  const total = metrics.counter('skein_uncaught_errors_total', 'Exceptions and rejections that nothing handled');
+  const report = (error: unknown) => {
+    total.inc();
+    log.error('uncaught error', { error: errorText(error), stack: error instanceof Error ? error.stack : undefined });
+  };
+  process.on('uncaughtException', report).on('unhandledRejection', report);
+}
+
+/** For the store, which must not go on from a half-made change: an exception in one of its timers restarts the agent. */
+export function failStopClock(clock: Clock, watchdog: Pick<WatchdogLink, 'crash'>): Clock {
+  const guarded = (callback: () => void) => () => {
+    try {
+      callback();
+    } catch (error) {
+      watchdog.crash(error);
+    }
+  };
+  return {
+    ...clock,
+    timer: (ms, callback) => clock.timer(ms, guarded(callback)),
+    interval: (ms, callback) => clock.interval(ms, guarded(callback)),
+  };
+}
+
+/** Keeps the watchdog able to reach the other peers while this thread is stuck. */
+function shareContacts({ membership, ca, renewals, watchdog }: ContainmentDeps, lifeMs: number): Service {
+  let tls: TlsMaterial | undefined;
+  let subscriptions: (() => void)[] = [];
+  const share = () => {
+    const servers = membership.members().flatMap((member) => {
+      const { address: host, apiPort: port } = attributesOf(member);
+      const isOther = member.id !== membership.self.id && member.liveness !== 'dead';
+      return isOther && host !== undefined && port !== undefined ? [{ host, port }] : [];
+    });
+    if (tls) watchdog.setContacts({ servers, tls });
+  };
+  const renew = async () => {
+    const { keyPem, certPem } = await ca.issueClient({ ...ADMIN, commonName: 'system:skein:watchdog', lifeMs });
+    tls = { key: keyPem, cert: certPem, ca: ca.certPem };
+    share();
+  };
+  return {
+    name: 'watchdog-contacts',
+    start: async () => {
+      await renew();
+      subscriptions = [membership.onChange(share), renewals.onRenewal(() => void renew())];
+    },
+    stop: () => {
+      for (const unsubscribe of subscriptions) unsubscribe();
+      return Promise.resolve();
+    },
+  };
+}
