@@ -33,48 +33,39 @@ const {
 
 /** A row's first cell, and what the row must say. */
 const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
-  ['a write waits for a sequencer and its answer', time(requestMs)],
-  ['writes waiting at one peer', count(pendingRequests)],
-  ['a read waits for a version not yet here', time(DEFAULT_READ_LIMITS.waitMs), time(requestMs)],
-  ['snapshots for chunked lists', count(DEFAULT_READ_LIMITS.snapshots), time(DEFAULT_READ_LIMITS.snapshotTtlMs)],
-  ['what a slow watcher may leave unread', `${DEFAULT_WATCH_LIMITS.bufferBytes / 2 ** 20} MiB`],
-  ['length of a watch', time(DEFAULT_WATCH_LIMITS.timeoutMs)],
-  ['frames under way before writes wait for company', count(framesInFlight)],
-  ['frames sent to a peer ahead of its acknowledgements', count(window)],
-  ['log kept beyond that by a sequencer', `${HELD_LOG_BYTES / 2 ** 20} MiB`],
-  ['one synchronisation message', `${syncChunkBytes / 2 ** 20} MiB`],
-  ['a synchronisation without progress', time(syncIdleMs)],
-  ['an unanswered frame is asked about after', time(probeMs)],
-  ['a forwarded request is sent again after', time(resendMs)],
-  ['a candidate waits for answers', time(gatherMs)],
-  ['each further peer in the order of succession waits', time(successionMs)],
-  ['a restarted peer waits for the peers of its last view', time(bootGraceMs)],
-  ['writes kept as plain values before they enter the document', count(MAX_PENDING)],
-  [
-    'changes of an object kept to be shown',
-    count(HISTORY_LIMITS.changes),
-    `${HISTORY_LIMITS.bytes / 1024} KiB`,
-    `${HISTORY_LIMITS.totalBytes / 2 ** 20} MiB`,
-  ],
-  [
-    'values overridden by merges kept to be shown',
-    count(CONFLICT_LIMITS.values),
-    `${CONFLICT_LIMITS.bytes / 2 ** 20} MiB`,
-  ],
-  [
-    'changes of a document before it is squashed',
-    count(DOCUMENT_LIMITS.changes),
-    `${DOCUMENT_LIMITS.bytes / 1024} KiB`,
-  ],
-  ['writers of one object that its document tells apart', count(MAX_WRITERS)],
-  ['heartbeat; silence that makes a suspect', time(DEFAULT_TIMING.timeoutMs), time(DEFAULT_TIMING.confirmMs)],
-  ['Events of pods being made', time(EVENT_WAIT_MS), time(MAX_EVENT_WAIT_MS), count(MAX_GATHERED)],
-  ['bytes of objects that were sent', `${RECENT_BYTES / 2 ** 20} MiB`],
-  ['dead peers remembered', count(DEFAULT_TIMING.maxDead)],
+  ['Wait for a sequencer and its answer', time(requestMs)],
+  ['Writes waiting at one peer', count(pendingRequests)],
+  ['Wait for a `resourceVersion`', time(DEFAULT_READ_LIMITS.waitMs)],
+  ['Wait for the newest revision', time(requestMs)],
+  ['Snapshots kept for paginated lists', count(DEFAULT_READ_LIMITS.snapshots)],
+  ['Lifetime of such a snapshot', time(DEFAULT_READ_LIMITS.snapshotTtlMs)],
+  ['Unread data of a slow watcher', `${DEFAULT_WATCH_LIMITS.bufferBytes / 2 ** 20} MiB`],
+  ['Duration of a watch', time(DEFAULT_WATCH_LIMITS.timeoutMs)],
+  ['Batches in flight', count(framesInFlight)],
+  ['Unacknowledged batches per follower', count(window)],
+  ['Extra log kept', `${HELD_LOG_BYTES / 2 ** 20} MiB`],
+  ['Resynchronization message', `${syncChunkBytes / 2 ** 20} MiB`],
+  ['Resynchronization without progress', time(syncIdleMs)],
+  ['Unacknowledged batch |', time(probeMs)],
+  ['Unanswered forwarded request', time(resendMs)],
+  ["A candidate's wait", time(gatherMs)],
+  ['Delay per place', time(successionMs)],
+  ["A restarted peer's wait", time(bootGraceMs)],
+  ['Writes buffered before', count(MAX_PENDING)],
+  ['History of one object', count(HISTORY_LIMITS.changes), `${HISTORY_LIMITS.bytes / 1024} KiB`],
+  ['History of all objects', `${HISTORY_LIMITS.totalBytes / 2 ** 20} MiB`],
+  ['Merge conflicts kept', count(CONFLICT_LIMITS.values), `${CONFLICT_LIMITS.bytes / 2 ** 20} MiB`],
+  ['Changes in a document', count(DOCUMENT_LIMITS.changes), `${DOCUMENT_LIMITS.bytes / 1024} KiB`],
+  ['Writers that a document tracks', count(MAX_WRITERS)],
+  ['Missing heartbeats', time(DEFAULT_TIMING.timeoutMs)],
+  ['Suspicion without', time(DEFAULT_TIMING.confirmMs)],
+  ['Batching of pod startup Events', time(EVENT_WAIT_MS), time(MAX_EVENT_WAIT_MS), count(MAX_GATHERED)],
+  ['Cache of encoded objects', `${RECENT_BYTES / 2 ** 20} MiB`],
+  ['Dead peers remembered', count(DEFAULT_TIMING.maxDead)],
 ];
 
-describe('docs/limits.md', () => {
-  const lines = read('limits.md').split('\n');
+describe('docs/limits', () => {
+  const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) => read(`limits/${page}.md`).split('\n'));
   for (const [row, ...says] of ROWS) {
     it(`tells the truth: ${row}`, () => {
       const line = lines.find((one) => one.startsWith(`| ${row}`));
@@ -86,16 +77,19 @@ describe('docs/limits.md', () => {
   }
 });
 
-describe('docs/ARCHITECTURE.md', () => {
+describe('docs/architecture', () => {
   it('gives the times that the code has', () => {
-    const text = read('ARCHITECTURE.md').replaceAll(/\s+/g, ' ');
+    const text = ['failure-detection', 'elections', 'merging']
+      .map((page) => read(`architecture/${page}.md`))
+      .join('')
+      .replaceAll(/\s+/g, ' ');
     for (const sentence of [
-      `no heartbeat (one each ${time(HEARTBEAT_MS)}) for ${time(DEFAULT_TIMING.timeoutMs)}`,
-      `${time(DEFAULT_TIMING.askMs)} more when a third peer has lost it too; ${time(DEFAULT_TIMING.confirmMs)} more`,
+      `no heartbeat (sent every ${time(HEARTBEAT_MS)}) for ${time(DEFAULT_TIMING.timeoutMs)}`,
+      `${time(DEFAULT_TIMING.askMs)} later if a third peer has lost it too; ${time(DEFAULT_TIMING.confirmMs)} later`,
       `waits ${time(successionMs)} longer`,
       `When all have answered, or after ${time(gatherMs)}`,
-      `the members of its last view ${time(bootGraceMs)} to show up`,
-      `up to ${MAX_PENDING} writes wait as plain values`,
+      `waits ${time(bootGraceMs)} for the members of its last view`,
+      `Up to ${MAX_PENDING} writes are buffered`,
     ])
       assert.ok(text.includes(sentence), `it should say: ${sentence}`);
   });
