@@ -52,7 +52,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'tracingEndpoint',
     'tracingSamplesPerMillion',
   ],
-  'What is kept of the past': [
+  'History and retention': [
     'eventTtlMinutes',
     'historyEvents',
     'logMegabytes',

@@ -69,87 +69,87 @@ const thresholds = z.string().superRefine((text, context) => {
 
 export const agentConfigSchema = z.strictObject({
   name: nodeName.default(() => hostname().toLowerCase()).describe('Name of this node, unique in the cluster'),
-  dataDir: z.string().min(1).default('/var/lib/skein').describe('Where everything is kept'),
+  dataDir: z.string().min(1).default('/var/lib/skein').describe('Directory for the store, keys, pod files and volumes'),
   address: ipv4
     .optional()
     .describe(
-      'Address at which other machines reach this one, which may be mapped to it (NAT); without it the one of the default route, followed when it changes',
+      'Address at which other machines reach this one; may be a NAT address. Default: that of the default route, followed when it changes',
     ),
   listenAddress: ipv4
     .optional()
-    .describe('Address on which this machine listens; all unless told, or `address` where that is on this machine'),
+    .describe('Address to listen on. Default: all, or `address` if that is an address of this machine'),
   tlsNames: names
     .optional()
-    .describe(
-      "More names and addresses by which clients call this machine: they go into its certificate, besides the machine's own",
-    ),
+    .describe("Additional DNS names and IP addresses (subject alternative names) for this machine's certificate"),
   apiPort: port.default(6443).describe('TCP port of the Kubernetes API (HTTPS)'),
-  p2pPort: port.default(7443).describe('TCP port for the other peers (libp2p)'),
-  kubeletPort: port.default(10_250).describe('TCP port of the node server (HTTPS; logs, exec, images)'),
-  readOnlyPort: port.default(10_255).describe('TCP port of the read-only node server; 0 switches it off'),
+  p2pPort: port.default(7443).describe('TCP port for connections between peers (libp2p)'),
+  kubeletPort: port.default(10_250).describe('TCP port of the kubelet (HTTPS: logs, exec, metrics, images)'),
+  readOnlyPort: port.default(10_255).describe("TCP port of the kubelet's read-only HTTP server; 0 disables it"),
   readOnlyDetails: flag
     .default(false)
     .describe('Show environment, arguments and annotations of pods on the read-only port to other machines too'),
   join: z
     .string()
     .optional()
-    .describe('Token of a cluster to join, or @FILE that holds it; without it the first start founds one'),
+    .describe(
+      'Join token of a cluster, or @FILE to read it from a file. Without it the first start creates a new cluster',
+    ),
   witness: flag
     .default(false)
     .describe(
-      'Only vote, so that two machines keep a majority when one is gone: no pods, no API, no readable Secrets; needs --join at its first start',
+      'Run as a witness, which only votes so that two machines keep a majority: no pods, no API, no readable Secrets. Needs --join at the first start',
     ),
   dockerHost: z.string().default('unix:///var/run/docker.sock').describe('Address of the Docker Engine'),
   containerdAddress: z
     .string()
     .default('/run/containerd/containerd.sock')
-    .describe('Socket of containerd, for the runtime of that name'),
+    .describe('Socket of containerd, with the containerd runtime'),
   ociRuntime: z
     .string()
     .default('auto')
     .describe(
-      'Program by which containerd makes containers, for the runtime of that name; auto: crun where it is installed and works, since it takes half the time, else runc',
+      'OCI runtime that containerd uses. auto: crun, which starts containers in half the time, where it is installed and works; otherwise runc',
     ),
   runtime: z
     .enum(['docker', 'containerd', 'process', 'fake'])
     .default('docker')
-    .describe('What runs containers; containerd without Docker Engine starts them faster'),
+    .describe('Container runtime; containerd starts containers faster than Docker Engine'),
   allowedUnsafeSysctls: z
     .string()
     .default('')
     .describe(
-      'Sysctls that pods on this node may set beside the safe ones, with commas between them; kernel.msg* stands for all that begin so',
+      'Unsafe sysctls that pods on this node may set, separated by commas; a trailing * matches a prefix, as in kernel.msg*',
     ),
-  proxyMode: z.enum(['iptables', 'userspace', 'none']).default('iptables').describe('How Services are served'),
-  clusterCidr: cidr.default('10.244.0.0/16').describe('Addresses of pods; each node takes a /24 of it'),
-  serviceCidr: cidr.default('10.96.0.0/12').describe('Addresses of Services'),
+  proxyMode: z
+    .enum(['iptables', 'userspace', 'none'])
+    .default('iptables')
+    .describe('How the Service proxy forwards traffic'),
+  clusterCidr: cidr.default('10.244.0.0/16').describe('CIDR range for pod addresses; each node gets a /24 of it'),
+  serviceCidr: cidr.default('10.96.0.0/12').describe('CIDR range for Service cluster IPs'),
   ipv6Prefix: z
     .string()
     .refine((text) => text === 'auto' || isClusterPrefix(text), 'must be auto or an IPv6 range of /48 to /56')
     .optional()
     .describe(
-      'Gives pods and Services of the whole cluster IPv6 addresses too, also when it began without: a range of /48 to /56 of which each node takes a /64, or auto for private addresses. One machine with it is enough; it stays',
+      'Enable dual-stack for the whole cluster, also an existing one: an IPv6 range of /48 to /56, of which each node gets a /64, or auto for unique local addresses. Setting it on one machine is enough, and it is permanent',
     ),
   clusterDomain: z.string().default('cluster.local').describe('DNS domain of the cluster'),
-  mdns: flag.default(false).describe('Look for peers on the local link all the time, not only while none is in reach'),
-  logLevel: z.enum(['debug', 'info', 'warn', 'error']).default('info').describe('What is logged'),
-  logFormat: z.enum(['text', 'json']).default('text').describe('How it is logged'),
-  auditPolicyFile: z
-    .string()
-    .optional()
-    .describe('Audit policy (audit.k8s.io/v1) that says which requests are recorded; without it none are'),
+  mdns: flag.default(false).describe('Discover peers by mDNS all the time, not only while none is reachable'),
+  logLevel: z.enum(['debug', 'info', 'warn', 'error']).default('info').describe('Lowest level that is logged'),
+  logFormat: z.enum(['text', 'json']).default('text').describe('Format of the log'),
+  auditPolicyFile: z.string().optional().describe('Audit policy file (audit.k8s.io/v1); without it nothing is audited'),
   auditLogPath: z
     .string()
     .optional()
-    .describe('File of the audit log, - for standard output; audit.log in the data directory unless told'),
-  auditLogMegabytes: positive.default(100).describe('Size at which the audit log is put aside, in MiB'),
-  auditLogBackups: positive.default(10).describe('Audit logs put aside that are kept'),
+    .describe('Audit log file, or - for standard output. Default: audit.log in the data directory'),
+  auditLogMegabytes: positive.default(100).describe('Rotate the audit log at this size, in MiB'),
+  auditLogBackups: positive.default(10).describe('Number of rotated audit logs to keep'),
   niceness: integer
     .min(-20)
     .max(19)
     .default(-10)
     .describe(
-      'Scheduling priority of the agent, as nice(1) has it: heartbeats must be on time on a busy machine; needs root, runtime docker only',
+      'CPU scheduling priority of the agent, as in nice(1), so that heartbeats are on time on a busy machine. Needs root, and the docker or containerd runtime',
     ),
   safeMode: flag
     .default(false)
@@ -158,133 +158,135 @@ export const agentConfigSchema = z.strictObject({
     ),
   chaos: flag
     .default(false)
-    .describe('Let cluster administrators kill, pause or cut off this peer by skein chaos, to see the cluster go on'),
+    .describe('Allow cluster administrators to kill, freeze or disconnect this peer with skein chaos'),
   volumeGigabytes: integer
     .min(0, 'must be 0 or more')
     .default(0)
     .describe(
-      'Size of the file that holds volumes where the data directory is not on btrfs, in GiB; 0: half of what is free when the first volume is made',
+      'Size of the btrfs image file for volumes when the data directory is not on btrfs, in GiB; 0: half of the free space when the first volume is created',
     ),
   volumeDevice: z
     .string()
     .regex(/^\/dev\/[^\s:,]+$/, 'must be a device, such as /dev/sdb')
     .optional()
     .describe(
-      'Disk or partition that holds volumes in place of that file; an empty one gets a file system, one with other content than btrfs is left alone',
+      'Block device for volumes instead of that file. An empty device is formatted; one that holds anything but btrfs is not touched',
     ),
   kubeletDir: z
     .string()
     .regex(/^\/[^:,]+$/, 'must be an absolute path')
     .default('/var/lib/kubelet')
-    .describe('Where CSI drivers register, and show their volumes; their manifests name it'),
+    .describe(
+      "The kubelet directory in which CSI drivers register and mount volumes; it must match the drivers' manifests",
+    ),
   corsAllowedOrigins: origins
     .default([])
-    .describe(
-      'Regular expressions for the sites whose pages may use the API in a browser, separated by commas, such as ^https://ui[.]example[.]org$',
-    ),
+    .describe('Allowed CORS origins, as regular expressions separated by commas, such as ^https://ui[.]example[.]org$'),
   logDirectory: z
     .string()
     .min(1)
     .optional()
     .describe(
-      'Where collectors find the logs of containers, below `pods` and `containers`; /var/log, or `log` in a data directory that is not the default one',
+      'Directory for container logs, below `pods` and `containers`. Default: /var/log, or `log` in a data directory other than the default',
     ),
-  containerLogMegabytes: positive.default(10).describe('Size at which the log of a container is put aside, in MiB'),
+  containerLogMegabytes: positive.default(10).describe("Rotate a container's log at this size, in MiB"),
   containerLogFiles: integer
     .min(2, 'must be 2 or more')
     .default(5)
-    .describe('Log files kept of one run of a container, the newest included'),
+    .describe('Number of log files to keep for one run of a container, including the current one'),
   pastLogMegabytes: integer
     .min(0, 'must be 0 or more')
     .default(1024)
-    .describe('Logs kept of pods that are gone, all together, in MiB'),
-  pastLogHours: positive.default(168).describe('… and for how long, in hours'),
+    .describe('Total size of the logs of deleted pods to keep, in MiB'),
+  pastLogHours: positive.default(168).describe('How long to keep the logs of deleted pods, in hours'),
   tracingEndpoint: httpUrl
     .optional()
-    .describe(
-      'OpenTelemetry collector (OTLP over HTTP) that is sent what the time of requests goes into, such as http://localhost:4318',
-    ),
+    .describe('OpenTelemetry collector (OTLP over HTTP) to export traces to, such as http://localhost:4318'),
   tracingSamplesPerMillion: integer
     .min(0, 'must be 0 or more')
     .max(1_000_000, 'must be 1000000 or less')
     .default(0)
-    .describe(
-      'Of a million requests, how many are traced without being asked to; those of administrators are where their `traceparent` says so',
-    ),
+    .describe("Number of requests per million to trace; an administrator's `traceparent` header overrides it"),
   metricsAgeSeconds: positive
     .default(15)
-    .describe('How long the use of nodes and pods that metrics.k8s.io shows is shown again, in seconds'),
-  metricsTimeoutSeconds: positive.default(5).describe('How long a node may take to tell what it uses, in seconds'),
-  metricsMegabytes: positive.default(16).describe('What one node may tell at most, in MiB'),
-  metricsNodesAtOnce: positive.default(16).describe('Nodes that are asked for what they use at the same time'),
+    .describe('How long metrics.k8s.io caches the resource usage of a node and its pods, in seconds'),
+  metricsTimeoutSeconds: positive.default(5).describe("Timeout for scraping a node's metrics, in seconds"),
+  metricsMegabytes: positive.default(16).describe("Maximum size of a node's metrics response, in MiB"),
+  metricsNodesAtOnce: positive.default(16).describe('Number of nodes to scrape concurrently'),
   ack: z
     .enum(['one', 'majority', 'all'])
     .default('majority')
-    .describe('On how many live peers a write must be on disk'),
-  fsync: flag.default(true).describe('Force acknowledged writes through to the medium'),
-  historyEvents: positive.default(10_000).describe('Events kept for watches to resume from'),
-  changesPerObject: positive.default(50).describe('Changes of an object kept to be shown by `skein history`'),
+    .describe('How many of the live peers must have a write on disk before it is acknowledged'),
+  fsync: flag.default(true).describe('Call fsync before acknowledging a write'),
+  historyEvents: positive.default(10_000).describe('Number of events kept for watches to resume from'),
+  changesPerObject: positive.default(50).describe('Number of changes per object kept for `skein history`'),
   changesMegabytes: positive
     .default(32)
     .describe(
-      'Size of all changes kept, in memory and on disk, in MiB; of the objects not changed for longest they go first',
+      'Total size of the changes kept for `skein history`, in memory and on disk, in MiB; those of the least recently changed objects are dropped first',
     ),
   conflictsKept: positive
     .default(2_000)
-    .describe('Values overridden by merges that are kept to be shown by `skein conflicts`; the oldest go first'),
-  conflictsMegabytes: positive.default(16).describe('… and their size, in MiB'),
-  logMegabytes: positive.default(64).describe('Log kept in memory and on disk for peers that catch up, in MiB'),
-  tombstoneRetentionHours: positive.default(24).describe('How long deletions are remembered'),
+    .describe('Number of merge conflicts kept for `skein conflicts`; the oldest are dropped first'),
+  conflictsMegabytes: positive.default(16).describe('Total size of the merge conflicts kept, in MiB'),
+  logMegabytes: positive
+    .default(64)
+    .describe('Size of the replication log kept in memory and on disk for peers that catch up, in MiB'),
+  tombstoneRetentionHours: positive.default(24).describe('How long tombstones of deleted objects are kept, in hours'),
   certificateHours: positive
     .default(8_760)
-    .describe("How long this peer's certificates live, in hours; they are renewed when a third of it is left"),
-  eventTtlMinutes: positive.default(60).describe('How long Events are kept after they last happened, in minutes'),
+    .describe("Validity of this peer's certificates, in hours; they are renewed when a third of it is left"),
+  eventTtlMinutes: positive.default(60).describe('How long Events are kept after they last occurred, in minutes'),
   loadBalancer: flag
     .default(true)
-    .describe('Give Services of type LoadBalancer addresses; false leaves them to another controller, such as MetalLB'),
+    .describe(
+      'Assign addresses to Services of type LoadBalancer; false leaves them to another controller, such as MetalLB',
+    ),
   ingress: flag
     .default(true)
-    .describe('Serve Ingresses of the class skein on this node, by HAProxy; its ports are taken when there is one'),
-  ingressHttpPort: port.default(80).describe('TCP port of Ingresses'),
-  ingressHttpsPort: port.default(443).describe('TCP port of Ingresses, by TLS'),
+    .describe(
+      'Serve Ingresses of the class skein on this node with HAProxy; its ports are opened once there is an Ingress',
+    ),
+  ingressHttpPort: port.default(80).describe('HTTP port for Ingresses'),
+  ingressHttpsPort: port.default(443).describe('HTTPS port for Ingresses'),
   ingressAccessLog: z
     .string()
     .optional()
     .describe(
-      'Where requests through Ingresses are logged, a JSON object each: /dev/log, or the address of a syslog server',
+      'Where to send the Ingress access log, one JSON object per request: /dev/log, or the address of a syslog server',
     ),
   evictionHard: thresholds
     .default(
       'memory.available<100Mi,nodefs.available<10%&2Gi,nodefs.inodesFree<5%,imagefs.available<10%&2Gi,pid.available<2%',
     )
     .describe(
-      'When the node is under pressure: it takes no new pods, removes unused images, then ends pods. `&`: both must be passed',
+      'Thresholds for node-pressure eviction: the node admits no pods, removes unused images, then evicts pods. With `&`, both values must be crossed',
     ),
   imageGcHighPercent: percent
     .default(85)
-    .describe('How full the disk of images may be before unused ones that skein brought are removed, in per cent'),
-  imageGcLowPercent: percent.default(80).describe('… and how full it is then to be, in per cent'),
+    .describe(
+      'Disk usage at which image garbage collection starts, in percent; only images that skein pulled or imported are removed',
+    ),
+  imageGcLowPercent: percent.default(80).describe('Disk usage at which image garbage collection stops, in percent'),
   tolerationSeconds: integer
     .min(0)
     .default(5)
-    .describe(
-      'How long pods stay bound to a node that is not ready or unreachable, in seconds, unless they say otherwise',
-    ),
+    .describe('Default time that a pod tolerates a node that is not ready or unreachable, in seconds'),
   silentSeconds: integer
     .min(0)
     .default(120)
     .describe(
-      'How long no pod is evicted from a node whose machine still answers though its agent or engine does not, in seconds',
+      'How long pods are not evicted from a node whose machine is reachable but whose agent or container runtime does not respond, in seconds',
     ),
 });
 
 export type AgentConfig = Readonly<z.output<typeof agentConfigSchema>>;
 
-/** A setting that cannot be used; one line that names it. */
 /** Whether pods are containers with addresses of their own. */
 export const runsPods = ({ runtime }: Pick<AgentConfig, 'runtime'>): boolean =>
   runtime === 'docker' || runtime === 'containerd';
 
+/** A setting that cannot be used; one line that names it. */
 export class ConfigError extends Error {
   readonly code = 'ERR_CONFIG';
 }
