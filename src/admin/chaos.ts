@@ -100,7 +100,10 @@ export function processHarm(cut: (seconds: number) => void): Harm {
     cut,
     async pause(seconds) {
       // A stopped process cannot continue itself.
-      const waker = spawn('sh', ['-c', `sleep ${seconds}; kill -CONT ${pid}`], { detached: true, stdio: 'ignore' });
+      const waker = spawn('sh', ['-c', 'sleep "$1"; kill -CONT "$2"', 'waker', String(seconds), String(pid)], {
+        detached: true,
+        stdio: 'ignore',
+      });
       await once(waker, 'spawn');
       waker.unref();
       process.kill(pid, 'SIGSTOP');

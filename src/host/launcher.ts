@@ -14,13 +14,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { systemCommand, type Command, type CommandOptions, type CommandResult } from './command.js';
+import { nativeScript } from './native.js';
+import { ShellWordError, shellWords } from './shell-words.js';
 
 const TIMEOUT_MS = 30_000;
 
 interface Waiting {
   pid: number;
   late: boolean;
-  readonly ended: (answer: string, said: boolean) => void;
+  readonly ended: (answer: string, hasOutput: boolean) => void;
 }
 
 class Launcher implements Command {
@@ -31,6 +33,8 @@ class Launcher implements Command {
   private serial = 0;
 
   async run(program: string, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+    // The shell's `exec` and `command` would take it for one of their own options.
+    if (program.startsWith('-')) throw new ShellWordError(`not the name of a program: ${program}`);
     const shell = this.start();
     if (!shell) return systemCommand.run(program, args, options);
     const id = String(++this.serial);
@@ -38,19 +42,13 @@ class Launcher implements Command {
     try {
       if (options.input !== undefined) await writeFile(`${file}.in`, options.input, { mode: 0o600 });
       const input = options.input === undefined ? '/dev/null' : `${file}.in`;
-      const words = [program, ...args].map(quoted).join(' ');
-      // The inner shell's parent leaves at once: whoever adopts it reaps it, and the outer one keeps no list of jobs.
-      const script =
-        `( { command -v ${quoted(program)} >/dev/null 2>&1 || { echo ${id} missing; exit; }; ` +
-        `${words} <${quoted(input)} >${quoted(`${file}.out`)} 2>${quoted(`${file}.err`)} & ` +
-        `echo ${id} pid $!; wait $!; set -- $?; ` +
-        `[ -s ${quoted(`${file}.out`)} ] || [ -s ${quoted(`${file}.err`)} ] && set -- $1 said; echo ${id} $*; } & )\n`;
-      const { answer, said } = await this.answer(shell, id, script, options.timeoutMs ?? TIMEOUT_MS);
+      const line = `launch ${shellWords([id, input, program, ...args])}\n`;
+      const { answer, hasOutput } = await this.answer(shell, id, line, options.timeoutMs ?? TIMEOUT_MS);
       if (answer === 'lost') throw new Error(`the shell that runs programs ended before ${program} did`);
       if (answer === 'missing') {
         throw Object.assign(new Error(`spawn ${program} ENOENT`), { code: 'ENOENT', syscall: `spawn ${program}` });
       }
-      const read = (end: string) => (said ? readFile(`${file}.${end}`, 'utf8') : '');
+      const read = (end: string) => (hasOutput ? readFile(`${file}.${end}`, 'utf8') : '');
       const [stdout, stderr] = await Promise.all([read('out'), read('err')]);
       const code = Number(answer);
       return { code: code > 128 ? -1 : code, stdout, stderr };
@@ -65,7 +63,7 @@ class Launcher implements Command {
     id: string,
     script: string,
     timeoutMs: number,
-  ): Promise<{ readonly answer: string; readonly said: boolean }> {
+  ): Promise<{ readonly answer: string; readonly hasOutput: boolean }> {
     return new Promise((resolve) => {
       const late = AbortSignal.timeout(timeoutMs);
       const stop = () => {
@@ -78,11 +76,11 @@ class Launcher implements Command {
       this.waiting.set(id, {
         pid: 0,
         late: false,
-        ended: (answer, said) => {
+        ended: (answer, hasOutput) => {
           late.removeEventListener('abort', stop);
           this.waiting.delete(id);
           if (this.waiting.size === 0) hold(shell, false);
-          resolve({ answer, said });
+          resolve({ answer, hasOutput });
         },
       });
       hold(shell, true);
@@ -93,7 +91,7 @@ class Launcher implements Command {
   private start(): ChildProcessByStdio<Writable, Readable, null> | undefined {
     if (this.shell) return this.shell;
     const directory = mkdtempSync(join(tmpdir(), 'skein-run-'));
-    const shell = spawn('/bin/sh', [], { stdio: ['pipe', 'pipe', 'ignore'], detached: true });
+    const shell = spawn('/bin/sh', ['-s', directory], { stdio: ['pipe', 'pipe', 'ignore'], detached: true });
     if (shell.pid === undefined) {
       shell.on('error', () => undefined);
       rmSync(directory, { recursive: true, force: true });
@@ -110,8 +108,7 @@ class Launcher implements Command {
     };
     shell.on('error', lost).on('exit', lost);
     shell.stdin.on('error', () => undefined);
-    // Its input ends with this process, also when that is killed.
-    shell.stdin.write(`trap ${quoted(`rm -rf ${quoted(directory)}`)} EXIT\n`);
+    shell.stdin.write(nativeScript('shell/launcher.sh'));
     shell.stdout.on('data', (data: Buffer) => this.read(data.toString()));
     return shell;
   }
@@ -123,7 +120,7 @@ class Launcher implements Command {
       const [id = '', word = '', more] = line.split(' ');
       const waiting = this.waiting.get(id);
       if (!waiting) continue;
-      if (word !== 'pid') waiting.ended(word, more === 'said');
+      if (word !== 'pid') waiting.ended(word, more === 'output');
       else {
         waiting.pid = Number(more);
         if (waiting.late) killQuietly(waiting.pid);
@@ -148,8 +145,6 @@ function killQuietly(pid: number): void {
     // It ended just now.
   }
 }
-
-const quoted = (word: string) => `'${word.replaceAll("'", `'\\''`)}'`;
 
 /** Programs of this machine. Commands run concurrently. */
 export const launchedCommand: Command = new Launcher();

@@ -65,6 +65,49 @@ describe('a database on a volume with copies', function () {
     }
   });
 
+  it('is joined by a Deployment whose replicas share a claim and a subPath through a rolling update', async () => {
+    const api = await cluster.api(1);
+    await api.call('POST', '/api/v1/namespaces/default/persistentvolumeclaims', {
+      metadata: { name: 'shared' },
+      spec: {
+        storageClassName: 'skein-replicated',
+        accessModes: ['ReadWriteOnce'],
+        resources: { requests: { storage: '10Mi' } },
+      },
+    });
+    const container = {
+      name: 'c',
+      image: 'busybox:skein',
+      command: ['sh', '-c', 'hostname >>/data/starts; exec sleep 600'],
+      volumeMounts: [{ name: 'data', mountPath: '/data', subPath: 'app' }],
+    };
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'shared' } }];
+    const labels = { app: 'shared' };
+    await api.call('POST', '/apis/apps/v1/namespaces/default/deployments', {
+      metadata: { name: 'shared' },
+      spec: {
+        replicas: 2,
+        selector: { matchLabels: labels },
+        template: {
+          metadata: { labels },
+          spec: { terminationGracePeriodSeconds: 0, volumes, containers: [container] },
+        },
+      },
+    });
+    await cluster.rolledOut(1, 'default', 'shared', 60_000);
+    await eventually('there is a copy', 60_000, async () => {
+      const { status } = await api.get('/api/v1/namespaces/default/persistentvolumeclaims/shared');
+      return status.conditions?.some(({ reason }: Json) => reason === 'CopyFollows') || undefined;
+    });
+    await cluster.kubectlMust(1, ['rollout', 'restart', 'deployment/shared']);
+    await cluster.rolledOut(1, 'default', 'shared', 60_000);
+    await eventually('four pods have written to one file', 10_000, async () => {
+      const starts = await cluster.kubectlMust(1, ['exec', 'deployment/shared', '--', 'cat', '/data/starts']);
+      return starts.trim().split('\n').length === 4;
+    });
+    await cluster.kubectlMust(1, ['delete', 'deployment/shared', 'pvc/shared']);
+  });
+
   it('runs on when its machine is cut off, never on both, and has all rows but those that its claim told', async () => {
     const { host, other } = await place();
     const behindMs = await database.behindMs();

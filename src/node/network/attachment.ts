@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { CommandError, type Command } from '../../host/command.js';
+import { shellWords } from '../../host/shell-words.js';
 import { parseIp } from '../../base/ipv4.js';
 import { formatIp6 } from '../../base/ipv6.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -91,8 +92,9 @@ async function attachByPrograms(command: Command, veth: string, to: Attachment):
 
 /** One script for both sides, so that a pod waits for one program instead of three. */
 function attachScript(veth: string, { mtu, pid, bridge, address, gateway, ipv6 }: Attachment): string {
-  const batch = (prefix: string, lines: readonly string[]) => `${prefix}ip -batch - <<END\n${lines.join('\n')}\nEND\n`;
-  const inPod = `nsenter --net=/proc/${pid}/ns/net `;
+  const batch = (prefix: string, lines: readonly string[]) =>
+    `printf '%s\\n' ${shellWords(lines)} | ${prefix}ip -batch -\n`;
+  const inPod = `${shellWords(['nsenter', `--net=/proc/${pid}/ns/net`])} `;
   const outside = batch('', [
     `link add ${veth} mtu ${mtu} type veth peer name eth0 address ${hardwareAddress(address)} mtu ${mtu} netns ${pid}`,
     `link set ${veth} master ${bridge} up`,

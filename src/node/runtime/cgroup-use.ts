@@ -23,6 +23,8 @@ export interface CgroupUse {
   /** Without what the kernel can drop from the page cache at once. */
   readonly workingSetBytes: number;
   readonly rssBytes: number;
+  readonly pageFaults: number;
+  readonly majorPageFaults: number;
   readonly cacheBytes: number;
   readonly swapBytes: number;
   readonly disks: readonly DiskUse[];
@@ -104,6 +106,8 @@ async function readV2(folder: string, id: string, nameOf: (numbers: string) => s
     memoryBytes: Number(current),
     workingSetBytes: Math.max(0, Number(current) - ofMemory('inactive_file')),
     rssBytes: ofMemory('anon'),
+    pageFaults: ofMemory('pgfault'),
+    majorPageFaults: ofMemory('pgmajfault'),
     cacheBytes: ofMemory('file'),
     swapBytes: Number(swap),
     disks: disksOf(io, nameOf),
@@ -138,6 +142,8 @@ async function readV1(
     memoryBytes: Number(usage),
     workingSetBytes: Math.max(0, Number(usage) - ofMemory('total_inactive_file')),
     rssBytes: ofMemory('total_rss'),
+    pageFaults: ofMemory('total_pgfault'),
+    majorPageFaults: ofMemory('total_pgmajfault'),
     cacheBytes: ofMemory('total_cache'),
     swapBytes: ofMemory('total_swap'),
     disks: throttledDisks(bytes, operations, nameOf),

@@ -27,6 +27,7 @@ const RELAY = `
 const s = require('net').connect({ host: 'localhost', port: +process.argv[1], allowHalfOpen: true });
 s.on('connect', () => { process.stdout.write('+'); process.stdin.pipe(s); s.pipe(process.stdout); });
 s.on('error', (e) => { process.stderr.write(e.message || e.code || 'failed'); process.exitCode = 1; process.stdin.destroy(); });
+s.on('end', () => process.stdout.end());
 s.on('close', () => process.stdin.destroy());
 `;
 

@@ -96,6 +96,13 @@ function pluginOf(volume: Volume): string {
   return `kubernetes.io/${kind === undefined ? 'csi' : PLUGIN[kind]}`;
 }
 
+/** Where a volume that lives in the pod's own directory is; undefined for other kinds. */
+export function localVolumePath(podDirectory: string, volume: Volume): string | undefined {
+  const kind = KINDS.find((one) => volume[one] !== undefined);
+  if (kind === undefined || kind === 'hostPath') return undefined;
+  return join(podDirectory, 'volumes', `kubernetes.io~${PLUGIN[kind]}`, pathSegment('volume name', volume.name));
+}
+
 export class PodVolumes implements PodFiles {
   constructor(
     private readonly deps: PodVolumesDeps,
@@ -200,14 +207,12 @@ export class PodVolumes implements PodFiles {
       await mkdir(directory, { recursive: true, mode: 0o750 });
       return this.deps.claims.mount(pod, volume, directory);
     }
-    const kind = KINDS.find((one) => volume[one] !== undefined);
-    if (kind === undefined) {
+    if (volume.hostPath) return { path: await hostPath(volume.hostPath), readOnly: false };
+    const path = localVolumePath(this.podDirectory(pod.metadata.uid ?? ''), volume);
+    if (path === undefined) {
       const named = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';
       throw new VolumeError(`no volume plugin matched: the volume type ${named} is not supported on this node`);
     }
-    if (volume.hostPath) return { path: await hostPath(volume.hostPath), readOnly: false };
-    const uid = pod.metadata.uid ?? '';
-    const path = join(this.podDirectory(uid), 'volumes', `kubernetes.io~${PLUGIN[kind]}`, name);
     const group = pod.spec?.securityContext?.fsGroup;
     if (volume.emptyDir) {
       await this.emptyDirectory(path, volume.emptyDir, group);

@@ -243,4 +243,41 @@ describe('a kubelet on a real engine', function () {
     assert.equal(await ids(), before);
     assert.equal((await pod('kept')).status.podIP, podIP);
   });
+
+  it('shows the output of `kubectl run -i --rm` however soon the container exits', async () => {
+    for (const name of ['run-1', 'run-2', 'run-3']) {
+      const flags = ['-i', '--rm', '--restart=Never', '--image=busybox:skein', '--', 'echo', 'hello'];
+      const { code, stdout } = await cluster.kubectl(1, ['run', name, ...flags], { input: '', timeoutMs: 30_000 });
+      assert.deepEqual([code, stdout.split('\n')[0]], [0, 'hello']);
+    }
+  });
+
+  it("has upstream's fields in /stats/summary", async () => {
+    const container = { resources: { limits: { memory: '64Mi' } }, volumeMounts: [{ name: 'v', mountPath: '/v' }] };
+    await create('stats', {
+      volumes: [{ name: 'v', emptyDir: {} }],
+      containers: [busybox('c', { ...container, ...sh('echo x >/v/file; exec sleep 600') })],
+    });
+    await running('stats');
+    const {
+      value: { node, own },
+    } = await eventually('its files are counted', PATIENCE_MS, async () => {
+      const summary = await (await api()).get('/api/v1/nodes/h1/proxy/stats/summary');
+      const found = summary.pods.find(({ podRef }: Json) => podRef.name === 'stats');
+      return found?.['ephemeral-storage'] && { node: summary.node, own: found };
+    });
+    const missing = (object: Json, paths: string) =>
+      paths.split(' ').filter((path) => typeof path.split('.').reduce((at, key) => at?.[key], object) !== 'number');
+    const shared =
+      'cpu.usageNanoCores cpu.usageCoreNanoSeconds memory.availableBytes memory.usageBytes memory.workingSetBytes ' +
+      'memory.rssBytes memory.pageFaults memory.majorPageFaults swap.swapUsageBytes';
+    const ofNode = 'fs.inodesUsed runtime.imageFs.usedBytes rlimit.maxpid rlimit.curproc network.rxBytes';
+    assert.deepEqual(missing(node, `${shared} ${ofNode} systemContainers.0.memory.rssBytes`), []);
+    const ofPod = 'network.txBytes volume.0.usedBytes volume.0.inodesUsed process_stats.process_count';
+    assert.deepEqual(missing(own, `${shared} ${ofPod} ephemeral-storage.capacityBytes`), []);
+    assert.deepEqual(missing(own.containers[0], `${shared} rootfs.usedBytes logs.usedBytes`), []);
+    const { availableBytes, workingSetBytes, usageBytes } = own.containers[0].memory;
+    assert.equal(availableBytes + workingSetBytes, 64 * 2 ** 20);
+    assert.ok(usageBytes >= workingSetBytes);
+  });
 });

@@ -5,6 +5,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import fc from 'fast-check';
 import { systemClock } from '../../../src/base/clock.js';
 import { launchedCommand } from '../../../src/host/launcher.js';
 
@@ -28,6 +29,32 @@ describe('programs run through a shell that stays', () => {
     assert.deepEqual(await run(':'), { code: 0, stdout: '', stderr: '' });
     assert.deepEqual(await run('kill -9 $$'), { code: -1, stdout: '', stderr: '' });
     await assert.rejects(launchedCommand.run('no-such-program', []), { code: 'ENOENT' });
+  });
+
+  it('get every argument exactly as it was given', async () => {
+    const special = fc.constantFrom(...`'"\\\n\r\t $\`;&|<>(){}*?[]#~!%=-`, '$(id)', "'\\''", '\u0081', '\u0088');
+    const word = fc.string({
+      unit: fc.oneof(
+        special,
+        fc.integer({ min: 1, max: 0x2ff }).map((code) => String.fromCodePoint(code)),
+      ),
+    });
+    const words = fc.array(word, { minLength: 1, maxLength: 30, size: 'max' });
+    await fc.assert(
+      fc.asyncProperty(words, async (given) => {
+        const result = await launchedCommand.run('printf', ['%s\\0', ...given]);
+        assert.deepEqual(result, { code: 0, stdout: given.map((text) => `${text}\0`).join(''), stderr: '' });
+      }),
+      { numRuns: 60 },
+    );
+  });
+
+  it('are refused when the shell would change their meaning', async () => {
+    await assert.rejects(launchedCommand.run('ls', ['.\0.']), { code: 'ERR_SHELL_WORD' });
+    await assert.rejects(launchedCommand.run('-a', ['x', 'true']), { code: 'ERR_SHELL_WORD' });
+    await assert.rejects(launchedCommand.run('true; true', []), { code: 'ENOENT' });
+    const { code, stdout } = await launchedCommand.run('eval', ['echo interpreted']);
+    assert.deepEqual([code, stdout], [127, '']);
   });
 
   it('leave nothing behind, also when who runs them is killed', async () => {

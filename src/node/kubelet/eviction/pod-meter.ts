@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import type { Command } from '../../../host/command.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
+import { pathSegment } from '../../volumes/safe-paths.js';
 import { identityOf } from '../pod-model.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { diskVolumes, type ContainerUse, type PodUse } from './usage.js';
@@ -67,7 +68,7 @@ export class PodMeter {
     // Files that vanish meanwhile make du complain; what it counted holds all the same.
     const { stdout } = await this.deps.command.run(
       'du',
-      ['-s', '-x', '-B1', '--', ...names.map((name) => join(base, name))],
+      ['-s', '-x', '-B1', '--', ...names.map((name) => join(base, pathSegment('volume name', name)))],
       { timeoutMs: DU_TIMEOUT_MS },
     );
     for (const line of stdout.split('\n')) {

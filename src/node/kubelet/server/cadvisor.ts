@@ -22,6 +22,8 @@ const NOTHING = {
   throttledPeriods: 0,
   throttledSeconds: 0,
   rssBytes: 0,
+  pageFaults: 0,
+  majorPageFaults: 0,
   cacheBytes: 0,
   swapBytes: 0,
   disks: [],

@@ -15,10 +15,11 @@ import type { ProbeCount } from '../../probes/prober.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
 import { serveRemoteCommand } from '../streaming/remote-command.js';
 import { servePortForward } from '../streaming/port-forward.js';
+import { attachToContainer } from './attach.js';
 import { sendLogs } from './container-logs.js';
 import { sendNodeView, type NodeViewDeps } from './node-views.js';
 import { isLocal, publicPod } from './public-pods.js';
-import { statsSummary, type SummaryDeps } from './summary.js';
+import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
 
 /** What the server shows: the kubelet. */
@@ -63,6 +64,7 @@ const MAX_HEADER_BYTES = 1024 * 1024;
 export class KubeletServer implements Service {
   readonly name = 'kubelet/server';
   private readonly servers: Server[] = [];
+  private summary: StatsSummary | undefined;
   private readonly sockets = new Set<Duplex>();
   private stopRenewals: () => void = () => undefined;
 
@@ -160,7 +162,12 @@ export class KubeletServer implements Service {
       return json(response, { kind: 'PodList', apiVersion: 'v1', metadata: {}, items });
     }
     if (url.pathname === '/stats/summary') {
-      return json(response, await statsSummary(this.deps, url.searchParams.get('only_cpu_and_memory') === 'true'));
+      return json(
+        response,
+        await (this.summary ??= new StatsSummary(this.deps)).read(
+          url.searchParams.get('only_cpu_and_memory') === 'true',
+        ),
+      );
     }
     if (url.pathname === '/spec' || url.pathname === '/spec/')
       return json(response, (await this.deps.machineSpec?.()) ?? {});
@@ -241,7 +248,7 @@ export class KubeletServer implements Service {
       async (streams) => {
         const shared = { tty, ...streams };
         if (kind === 'exec') return runtime.exec(id, { command: query.getAll('command'), ...shared });
-        await runtime.attach(id, shared);
+        await attachToContainer(this.deps, container, shared);
         return 0;
       },
       this.deps.clock,

@@ -1,14 +1,19 @@
-/** `/stats/summary` (stats/v1alpha1): what the node, its pods and their volumes use. */
-import { statfs } from 'node:fs/promises';
+/** `/stats/summary` (stats/v1alpha1): what the node, its pods and their volumes use. A figure that cannot be measured is left out. */
+import { totalmem } from 'node:os';
+import { waitAtMost } from '../../../base/at-most.js';
 import { rfc3339, type Clock } from '../../../base/clock.js';
+import { launchedCommand } from '../../../host/launcher.js';
+import { parseQuantity } from '../../../api/quantity.js';
+import { claimNameOf } from '../../../api/storage/claims.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import { readInterfaces, type InterfaceUse } from '../../runtime/cgroup-use.js';
-import type { Runtime } from '../../runtime/runtime.js';
+import { readCgroup, readInterfaces } from '../../runtime/cgroup-use.js';
+import type { Container, Runtime } from '../../runtime/runtime.js';
 import type { VolumeUse } from '../../volumes/pool/volume-pool.js';
-import { newestSandbox } from '../pod-model.js';
+import { newestSandbox, podContainers } from '../pod-model.js';
 import type { PodView } from './kubelet-server.js';
 import { readMachineUse } from './machine-use.js';
-import { uses, type Use } from './stats.js';
+import { readFileSystem, readNodeStats, type FileSystemStats } from './node-stats.js';
+import { PodDiskCache, type RunningPod } from './pod-disk-stats.js';
 
 /** How full the volume of a claim is; undefined when it is not on this node. */
 export type VolumeUseOf = (namespace: string, claim: string) => VolumeUse | undefined;
@@ -18,87 +23,286 @@ export interface SummaryDeps {
   readonly runtime: Runtime;
   readonly clock: Clock;
   readonly nodeName: string;
-  /** Where the node keeps its data: the file system that it tells of. */
+  /** The node's data directory: its file system is the node's. */
   readonly root?: string;
   readonly volumeUse?: VolumeUseOf;
 }
 
-const volumeFigures = ({ availableBytes, capacityBytes, usedBytes, inodes }: VolumeUse) => ({
+/** Of a container, or of several added up. The optional figures need its cgroup. */
+interface Usage {
+  readonly cpuNanoseconds: number;
+  readonly nanoCores: number;
+  readonly workingSetBytes: number;
+  readonly usageBytes: number;
+  readonly rssBytes?: number | undefined;
+  readonly pageFaults?: number | undefined;
+  readonly majorPageFaults?: number | undefined;
+  readonly swapBytes?: number | undefined;
+  readonly processes?: number | undefined;
+}
+
+interface MeasuredPod {
+  readonly pod: Pod;
+  readonly containers: readonly { readonly container: Container; readonly usage: Usage }[];
+}
+
+/** What all parts of one answer share. */
+interface Reading {
+  readonly time: string;
+  readonly isFull: boolean;
+  readonly nodeFs: FileSystemStats | undefined;
+  readonly imageFs: FileSystemStats | undefined;
+}
+
+/** A CPU rate is taken over at least this long. */
+const MIN_RATE_MS = 1_000;
+/** An answer waits this long for files to be counted; later answers have the rest. */
+const DISK_WAIT_MS = 2_000;
+const NODE = 'node';
+const AGENT = 'agent';
+
+export class StatsSummary {
+  private readonly disks: PodDiskCache;
+  /** The previous CPU reading, by container id. */
+  private readonly samples = new Map<string, { atMs: number; nanoseconds: number; nanoCores: number }>();
+
+  constructor(private readonly deps: SummaryDeps) {
+    this.disks = new PodDiskCache({ ...deps, command: launchedCommand });
+  }
+
+  /** `onlyCpuAndMemory` leaves out what costs more to measure, for clients that ask often. */
+  async read(onlyCpuAndMemory = false): Promise<object> {
+    const { pods, clock, root } = this.deps;
+    const isFull = !onlyCpuAndMemory;
+    const running = pods.list().map((pod) => {
+      const containers = this.observed(pod)?.containers ?? [];
+      return { pod, containers: containers.filter(({ state }) => state === 'running') };
+    });
+    const ids = new Set([NODE, AGENT, ...running.flatMap(({ containers }) => containers.map(({ id }) => id))]);
+    for (const id of this.samples.keys()) if (!ids.has(id)) this.samples.delete(id);
+    if (isFull) await waitAtMost(clock, DISK_WAIT_MS, this.disks.refresh(running));
+    const nodeFs = isFull && root !== undefined ? await readFileSystem(root) : undefined;
+    const imageFs = isFull ? await this.imageFileSystem() : undefined;
+    const measured = await Promise.all(running.map((one) => this.measurePod(one)));
+    const reading = { time: rfc3339(clock.nowMs()), isFull, nodeFs, imageFs };
+    return {
+      node: await this.nodeStats(measured, reading),
+      pods: await Promise.all(measured.map((one) => this.podStats(one, reading))),
+    };
+  }
+
+  private observed({ metadata: { namespace = '', name = '' } }: Pod) {
+    return this.deps.pods.find(namespace, name)?.observed;
+  }
+
+  private async measurePod({ pod, containers }: RunningPod): Promise<MeasuredPod> {
+    const measured = await Promise.all(
+      containers.map(async (container) => {
+        const usage = await this.measure(container);
+        return usage ? [{ container, usage }] : [];
+      }),
+    );
+    return { pod, containers: measured.flat() };
+  }
+
+  private async measure({ id, pid, startedAtMs }: Container): Promise<Usage | undefined> {
+    const cgroup = await readCgroup(pid);
+    // A plain process has no cgroup of its own, and the pid of a remote engine means nothing here.
+    if (cgroup?.id.includes(id)) {
+      const cpuNanoseconds = Math.round(cgroup.cpuSeconds * 1e9);
+      const nanoCores = this.rate(id, cpuNanoseconds, startedAtMs);
+      return { ...cgroup, cpuNanoseconds, nanoCores, usageBytes: cgroup.memoryBytes };
+    }
+    const stats = await this.deps.runtime.stats(id).catch(() => undefined);
+    if (!stats) return undefined;
+    const { cpuNanoseconds, memoryBytes } = stats;
+    const nanoCores = this.rate(id, cpuNanoseconds, startedAtMs);
+    return { cpuNanoseconds, nanoCores, workingSetBytes: memoryBytes, usageBytes: memoryBytes };
+  }
+
+  /** CPU use since the previous reading, or since the start for the first. */
+  private rate(id: string, nanoseconds: number, startedAtMs: number): number {
+    const atMs = this.deps.clock.nowMs();
+    const before = this.samples.get(id) ?? { atMs: startedAtMs, nanoseconds: 0, nanoCores: 0 };
+    const elapsedMs = atMs - before.atMs;
+    if (elapsedMs >= 0 && elapsedMs < MIN_RATE_MS && this.samples.has(id)) return before.nanoCores;
+    const nanoCores =
+      elapsedMs > 0 ? Math.max(0, Math.round(((nanoseconds - before.nanoseconds) * 1000) / elapsedMs)) : 0;
+    this.samples.set(id, { atMs, nanoseconds, nanoCores });
+    return nanoCores;
+  }
+
+  private async imageFileSystem(): Promise<FileSystemStats | undefined> {
+    const { runtime } = this.deps;
+    const directory = await runtime.imageDirectory().catch(() => undefined);
+    const disk = directory === undefined ? undefined : await readFileSystem(directory);
+    const images = disk && (await runtime.listImages().catch(() => undefined));
+    return disk && images && { ...disk, usedBytes: sum(images.map(({ sizeBytes }) => sizeBytes)) };
+  }
+
+  private async nodeStats(measured: readonly MeasuredPod[], { time, isFull, nodeFs, imageFs }: Reading) {
+    const [machine, stats] = await Promise.all([readMachineUse(), readNodeStats()]);
+    const ofPods = total(measured.flatMap(({ containers }) => containers.map(({ usage }) => usage)));
+    const bootedAtMs = stats?.bootedAtMs ?? 0;
+    const whole: Usage = machine
+      ? {
+          cpuNanoseconds: machine.cpuNanoseconds,
+          nanoCores: this.rate(NODE, machine.cpuNanoseconds, bootedAtMs),
+          workingSetBytes: machine.memoryBytes,
+          usageBytes: machine.memoryBytes,
+        }
+      : ofPods;
+    const { cpu, memory } = figures(whole, time, undefined);
+    const startTime = stats && rfc3339(bootedAtMs);
+    const systemContainers = [this.agentStats(time), { name: 'pods', startTime, ...figures(ofPods, time, totalmem()) }];
+    const basic = {
+      nodeName: this.deps.nodeName,
+      systemContainers,
+      startTime,
+      cpu,
+      memory: { ...memory, ...stats?.memory },
+    };
+    if (!isFull) return basic;
+    return {
+      ...basic,
+      network: await networkStats(process.pid, time),
+      fs: nodeFs && { time, ...nodeFs },
+      runtime: imageFs && { imageFs: { time, ...imageFs }, containerFs: { time, ...imageFs } },
+      rlimit: stats && { time, ...stats.rlimit },
+      swap: stats && { time, ...stats.swap },
+    };
+  }
+
+  /** The whole agent, under the name that monitoring looks for. */
+  private agentStats(time: string) {
+    const { userCPUTime, systemCPUTime, minorPageFault, majorPageFault } = process.resourceUsage();
+    const startedAtMs = this.deps.clock.nowMs() - process.uptime() * 1000;
+    const cpuNanoseconds = (userCPUTime + systemCPUTime) * 1000;
+    const rssBytes = process.memoryUsage.rss();
+    const usage = {
+      cpuNanoseconds,
+      nanoCores: this.rate(AGENT, cpuNanoseconds, startedAtMs),
+      workingSetBytes: rssBytes,
+      usageBytes: rssBytes,
+      rssBytes,
+      pageFaults: minorPageFault + majorPageFault,
+      majorPageFaults: majorPageFault,
+    };
+    return { name: 'kubelet', startTime: rfc3339(startedAtMs), ...figures(usage, time, undefined) };
+  }
+
+  private async podStats({ pod, containers }: MeasuredPod, reading: Reading) {
+    const { time, isFull, nodeFs, imageFs } = reading;
+    const { name, namespace, uid } = pod.metadata;
+    const disk = isFull ? this.disks.get(pod) : undefined;
+    const onDisk = (fs: FileSystemStats | undefined, usedBytes: number | undefined) =>
+      disk && usedBytes !== undefined
+        ? { time: rfc3339(disk.atMs), ...fs, usedBytes, inodesUsed: undefined }
+        : undefined;
+    const limits = containers.map(({ container }) => memoryLimitOf(pod, container.name));
+    const whole = total(containers.map(({ usage }) => usage));
+    const basic = {
+      podRef: { name, namespace, uid },
+      startTime: pod.status?.startTime,
+      containers: containers.map(({ container, usage }, index) => ({
+        name: container.name,
+        startTime: rfc3339(container.startedAtMs),
+        ...figures(usage, time, limits[index]),
+        rootfs: onDisk(imageFs, disk?.containers.get(container.id)?.writtenBytes),
+        logs: onDisk(nodeFs, disk?.containers.get(container.id)?.logBytes),
+      })),
+      ...figures(whole, time, sumOfAll(limits)),
+    };
+    if (!isFull) return basic;
+    const observed = this.observed(pod);
+    const sandbox = observed && newestSandbox(observed);
+    const volumes = this.volumeStats(pod, time);
+    const notInMemory = (pod.spec?.volumes ?? []).filter(({ emptyDir }) => emptyDir?.medium !== 'Memory');
+    const ephemeralBytes = sum([
+      ...[...(disk?.containers.values() ?? [])].map(({ writtenBytes, logBytes }) => writtenBytes + logBytes),
+      ...notInMemory.map((volume) => disk?.volumes.get(volume.name)?.usedBytes ?? 0),
+    ]);
+    return {
+      ...basic,
+      network: sandbox && !sandbox.hostNetwork && sandbox.pid > 0 ? await networkStats(sandbox.pid, time) : undefined,
+      volume: volumes.length > 0 ? volumes : undefined,
+      'ephemeral-storage': onDisk(nodeFs, ephemeralBytes),
+      process_stats: whole.processes === undefined ? undefined : { process_count: whole.processes },
+    };
+  }
+
+  private volumeStats(pod: Pod, time: string): object[] {
+    const { namespace = '' } = pod.metadata;
+    const disk = this.disks.get(pod);
+    return (pod.spec?.volumes ?? []).flatMap((volume): object[] => {
+      const { name } = volume;
+      const local = disk?.volumes.get(name);
+      if (disk && local) return [{ time: rfc3339(disk.atMs), ...local, name }];
+      const claim = claimNameOf(pod, volume);
+      const use = claim === undefined ? undefined : this.deps.volumeUse?.(namespace, claim);
+      return use ? [{ time, ...claimFigures(use), name, pvcRef: { name: claim, namespace } }] : [];
+    });
+  }
+}
+
+const sum = (values: readonly number[]) => values.reduce((all, value) => all + value, 0);
+
+/** Undefined unless every part is known. */
+const sumOfAll = (values: readonly (number | undefined)[]): number | undefined =>
+  values.length > 0 && values.every((value) => value !== undefined) ? sum(values) : undefined;
+
+function total(usages: readonly Usage[]): Usage {
+  const of = (name: keyof Usage) => sumOfAll(usages.map((usage) => usage[name]));
+  return {
+    cpuNanoseconds: of('cpuNanoseconds') ?? 0,
+    nanoCores: of('nanoCores') ?? 0,
+    workingSetBytes: of('workingSetBytes') ?? 0,
+    usageBytes: of('usageBytes') ?? 0,
+    rssBytes: of('rssBytes'),
+    pageFaults: of('pageFaults'),
+    majorPageFaults: of('majorPageFaults'),
+    swapBytes: of('swapBytes'),
+    processes: of('processes'),
+  };
+}
+
+/** As upstream, `availableBytes` is there only under a limit. */
+function figures(usage: Usage, time: string, limitBytes: number | undefined) {
+  const { usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults, swapBytes } = usage;
+  const availableBytes = limitBytes === undefined ? undefined : Math.max(0, limitBytes - workingSetBytes);
+  return {
+    cpu: { time, usageNanoCores: usage.nanoCores, usageCoreNanoSeconds: usage.cpuNanoseconds },
+    memory: { time, availableBytes, usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults },
+    swap: swapBytes === undefined ? undefined : { time, swapUsageBytes: swapBytes },
+  };
+}
+
+function memoryLimitOf(pod: Pod, container: string): number | undefined {
+  const limit = podContainers(pod).find(({ spec }) => spec.name === container)?.spec.resources?.limits?.['memory'];
+  return limit === undefined ? undefined : parseQuantity(limit).value || undefined;
+}
+
+const claimFigures = ({ availableBytes, capacityBytes, usedBytes, inodes }: VolumeUse) => ({
   availableBytes,
   capacityBytes,
   usedBytes,
   ...(inodes ? { inodes: inodes.total, inodesFree: inodes.free, inodesUsed: inodes.total - inodes.free } : {}),
 });
 
-async function diskFigures(path: string) {
-  const { blocks, bfree, bavail, bsize, files, ffree } = await statfs(path);
-  const use = { availableBytes: bavail * bsize, capacityBytes: blocks * bsize, usedBytes: (blocks - bfree) * bsize };
-  return volumeFigures({ ...use, inodes: { total: files, free: ffree } });
-}
+/** The host's side of pods and bridges: one for each pod, and already counted there. */
+const VIRTUAL = /^(?:sk[0-9a-f]{12}$|skein|veth|docker)/;
 
-function networkFigures(all: readonly InterfaceUse[]) {
-  const interfaces = all.map(({ name, received, sent }) => ({
-    name,
-    rxBytes: received[0],
-    rxErrors: received[2],
-    txBytes: sent[0],
-    txErrors: sent[2],
-  }));
-  // The pod's own comes first, as upstream gives the default one's figures beside the list.
-  return { ...(interfaces.find(({ name }) => name === 'eth0') ?? interfaces[0]), interfaces };
-}
-
-const claimOf = (pod: Pod, volume: string): string | undefined => {
-  const { persistentVolumeClaim, ephemeral } = pod.spec?.volumes?.find(({ name }) => name === volume) ?? {};
-  return persistentVolumeClaim?.claimName ?? (ephemeral && `${pod.metadata.name}-${volume}`);
-};
-
-/** `onlyCpuAndMemory` leaves out what costs more to look at, as those who measure often ask for it. */
-export async function statsSummary(deps: SummaryDeps, onlyCpuAndMemory = false): Promise<object> {
-  const { pods, runtime, clock, nodeName, root } = deps;
-  const [all, machine] = await Promise.all([uses(pods, runtime), readMachineUse()]);
-  const time = rfc3339(clock.nowMs());
-  const figures = (of: readonly Pick<Use, 'cpuNanoseconds' | 'memoryBytes'>[]) => ({
-    cpu: { time, usageCoreNanoSeconds: of.reduce((sum, one) => sum + one.cpuNanoseconds, 0) },
-    memory: { time, workingSetBytes: of.reduce((sum, one) => sum + one.memoryBytes, 0) },
-  });
-
-  const network = async (pod: Pod) => {
-    const { namespace = '', name = '' } = pod.metadata;
-    const observed = pods.find(namespace, name)?.observed;
-    const sandbox = observed && newestSandbox(observed);
-    if (!sandbox || sandbox.hostNetwork || sandbox.pid === 0) return {};
-    const interfaces = await readInterfaces(sandbox.pid);
-    return interfaces.length === 0 ? {} : { network: { time, ...networkFigures(interfaces) } };
-  };
-  const volumes = (pod: Pod) => {
-    const { namespace = '' } = pod.metadata;
-    const known = (pod.spec?.volumes ?? []).flatMap(({ name }) => {
-      const claim = claimOf(pod, name);
-      const use = claim === undefined ? undefined : deps.volumeUse?.(namespace, claim);
-      return use ? [{ time, ...volumeFigures(use), name, pvcRef: { name: claim, namespace } }] : [];
-    });
-    return known.length === 0 ? {} : { volume: known };
-  };
-  const ofPod = async (pod: Pod) => {
-    const { name, namespace, uid } = pod.metadata;
-    const own = all.filter((use) => use.pod === pod);
-    const containers = own.map((use) => ({
-      name: use.container,
-      startTime: rfc3339(use.startedAtMs),
-      ...figures([use]),
+async function networkStats(pid: number, time: string) {
+  const interfaces = (await readInterfaces(pid))
+    .filter(({ name }) => !VIRTUAL.test(name))
+    .map(({ name, received, sent }) => ({
+      name,
+      rxBytes: received[0],
+      rxErrors: received[2],
+      txBytes: sent[0],
+      txErrors: sent[2],
     }));
-    return {
-      podRef: { name, namespace, uid },
-      startTime: pod.status?.startTime,
-      containers,
-      ...figures(own),
-      ...(onlyCpuAndMemory ? {} : { ...(await network(pod)), ...volumes(pod) }),
-    };
-  };
-  const disk = onlyCpuAndMemory || root === undefined ? undefined : { time, ...(await diskFigures(root)) };
-  return {
-    node: { nodeName, ...figures(machine ? [machine] : all), ...(disk ? { fs: disk } : {}) },
-    pods: await Promise.all(pods.list().map(ofPod)),
-  };
+  // Upstream gives the default interface's figures beside the list.
+  const first = interfaces.find(({ name }) => name === 'eth0') ?? interfaces[0];
+  return first && { time, ...first, interfaces };
 }

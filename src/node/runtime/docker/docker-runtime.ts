@@ -242,7 +242,7 @@ export class DockerRuntime implements Runtime {
 
   async attach(id: string, options: Omit<ExecOptions, 'command'>): Promise<void> {
     const seen = await this.inspections.known(id);
-    await runAttach(this.engine, id, seen.Config.Tty, options);
+    await runAttach(this.engine, this.deps.clock, id, seen.Config.Tty, options);
   }
 
   async portForward(sandboxId: string, port: number): Promise<Duplex> {

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import type { ExecOptions, LogChunk, LogOptions } from '../runtime.js';
+import type { ExecOptions, LogChunk, LogOptions, TakeOutput } from '../runtime.js';
 import { RuntimeError } from '../runtime.js';
 import { killSession } from '../kill-session.js';
 import type { DockerEngine } from './engine.js';
@@ -129,17 +129,39 @@ async function killExec(engine: DockerEngine, clock: Clock, execId: string): Pro
   }
 }
 
+/** How long an attach waits for output of a container that has stopped. */
+const STOPPED_OUTPUT_MS = 250;
+
 /** Connects to the main process of a container until it ends or the signal aborts. */
 export async function runAttach(
   engine: DockerEngine,
+  clock: Clock,
   id: string,
   tty: boolean,
   options: Omit<ExecOptions, 'command'>,
 ): Promise<void> {
   const query = { stream: true, stdout: true, stderr: true, stdin: options.stdin !== undefined };
   const connection = await engine.hijack(`/containers/${id}/attach`, { query, code: 'ERR_EXEC' });
-  await relay(engine, connection, `/containers/${id}`, { ...options, tty });
+  const done = new AbortController();
+  const signal = AbortSignal.any([options.signal, done.signal]);
+  const output = { isSeen: false };
+  const noting = (take: TakeOutput) => (data: Uint8Array) => {
+    output.isSeen = true;
+    return take(data);
+  };
+  // The engine accepts an attach to a stopped container, and keeps it open for the next start. Output proves that this one was in time.
+  void isStopped(engine, id).then(
+    (stopped) => stopped && clock.timer(STOPPED_OUTPUT_MS, () => output.isSeen || done.abort()),
+  );
+  const takers = { onStdout: noting(options.onStdout), onStderr: noting(options.onStderr) };
+  await relay(engine, connection, `/containers/${id}`, { ...options, ...takers, tty, signal });
 }
+
+const isStopped = (engine: DockerEngine, id: string): Promise<boolean> =>
+  engine.json<{ State: { Running: boolean } }>('GET', `/containers/${id}/json`).then(
+    ({ State }) => !State.Running,
+    (error: unknown) => error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND',
+  );
 
 /** Copies both ways until the engine closes its side. */
 async function relay(

@@ -13,75 +13,17 @@ import { spawn } from 'node:child_process';
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
+import { nativeScript } from '../../../host/native.js';
 import { KeyedMutex } from '../keyed-mutex.js';
 import { mountPoints } from '../mounts.js';
 import { checkVolumeName, refusesWrites } from '../pool/volume-pool.js';
 
-/**
- * `end PATTERN` kills until nobody is left. Drivers and programs that see all of the machine have the volume where the node has it: they are
- * not its users. Nor is any program with the machine's own root that sees it only where the machine itself does: somebody may have mounted it by
- * hand, and then that is every program there is.
- */
-const END = `
-users() {
-  {
-    grep -s -e "$1" /proc/self/mountinfo | sed 's/^/own /'
-    timeout -s KILL 2 stat -L -c 'root %d:%i %n' /proc/self/root/ /proc/[0-9]*/root/ 2>/dev/null
-    grep -H -s -e "$1" /proc/[0-9]*/mountinfo | grep -v -e 'kubernetes.io[~/]csi' -e '/pods/[^/ ]*/volume-subpaths/'
-  } | awk '
-    $1 == "own" { own[$6] = 1; next }
-    { split($1 == "root" ? $3 : $1, path, "/"); pid = path[3] }
-    $1 == "root" && pid == "self" { machine = $2; next }
-    $1 == "root" { if ($2 != machine) contained[pid] = 1; next }
-    !($5 in own) || pid in contained { print pid }' | sort -u
-}
-end() {
-  for round in 1 2 3 4 5 6 7 8 9 10; do
-    pids=$(users "$1")
-    [ -n "$pids" ] || return 0
-    kill -9 $pids 2>/dev/null
-    sleep 0.1
-  done
-  return 1
-}
-`;
-/** `freeze PATTERN FILE`. A mount whose server is gone must not hold up what is to be done for others. */
-const FREEZE = `
-freeze() {
-  grep -s -e "$1" /proc/self/mountinfo | while read -r _ _ _ _ point options _; do
-    case $options in rw*) ;; *) continue ;; esac
-    printf '%b\\n' "$point" >>"$2"
-    timeout -s KILL 2 mount -o remount,bind,ro "$(printf '%b' "$point")"
-  done
-}
-`;
-const WATCH = `${END}${FREEZE}
-cd "$1" || exit 1
-exec 9>lock
-flock -n 9 || exit 0
-idle=0
-while [ $idle -lt 30 ]; do
-  idle=$((idle + 1))
-  for file in *.hold; do
-    [ -e "$file" ] || continue
-    idle=0
-    read -r up rest </proc/uptime
-    pattern= volume=
-    { read -r deadline && IFS= read -r pattern; IFS= read -r volume; } <"$file"
-    [ -n "$pattern" ] && [ "\${up%%.*}" -ge "$deadline" ] || continue
-    # Side by side, and whatever the disk does: it may be full, take no writes, or hang.
-    (
-      timeout -s KILL 0.5 touch "\${file%.hold}.ended"
-      # An engine may still start what it was asked for before: that finds a volume that can only be read, and is killed too.
-      if [ -n "$volume" ]; then timeout -s KILL 1 btrfs property set -t subvol "$volume" ro true; else freeze "$pattern" "\${file%.hold}.frozen"; fi
-      end "$pattern" && [ "\${up%%.*}" -ge $((deadline + 60)) ] && rm -f "$file"
-    ) 9>&- &
-  done
-  wait
-  sleep 1
-done
-find . -name '*.ended' -mmin +60 -exec rm -f {} +
-`;
+const guardArguments = (...words: readonly string[]): string[] => [
+  '-c',
+  nativeScript('shell/volume-guard.sh'),
+  'skein-volume-guard',
+  ...words,
+];
 
 export class Guard {
   private readonly directory: string;
@@ -158,9 +100,8 @@ export class Guard {
     await frozen.catch(() => undefined);
     const writers = await this.deps.writersOf(volume);
     if (writers !== undefined) {
-      const work = subvolume === undefined ? 'freeze "$1" "$2"; end "$1"' : 'end "$1"';
-      const script = `${END}${FREEZE}${work}`;
-      await runOrThrow(this.deps.command, '/bin/sh', ['-c', script, 'end', writers, this.frozenFile(volume)]);
+      const work = subvolume === undefined ? ['freeze', writers, this.frozenFile(volume)] : ['end', writers];
+      await runOrThrow(this.deps.command, '/bin/sh', guardArguments(...work));
     }
     await frozen;
   }
@@ -182,7 +123,7 @@ export class Guard {
     });
     if (text === '') return;
     // What started in the meantime has a mount of its own that would stay read-only.
-    await runOrThrow(this.deps.command, '/bin/sh', ['-c', `${END}end "$1"`, 'end', writers]);
+    await runOrThrow(this.deps.command, '/bin/sh', guardArguments('end', writers));
     const mounted = await mountPoints();
     for (const point of new Set(text.split('\n'))) {
       if (mounted.includes(point)) await runOrThrow(this.deps.command, 'mount', ['-o', 'remount,bind,rw', point]);
@@ -201,7 +142,7 @@ export class Guard {
     const now = this.deps.monotonicMs();
     if (now - this.startedMs < 10_000) return;
     this.startedMs = now;
-    const child = spawn('/bin/sh', ['-c', WATCH, 'skein-volume-guard', this.directory], {
+    const child = spawn('/bin/sh', guardArguments('watch', this.directory), {
       detached: true,
       stdio: 'ignore',
     });

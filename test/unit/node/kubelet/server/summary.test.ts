@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { tmpdir } from 'node:os';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
-import { statsSummary } from '../../../../../src/node/kubelet/server/summary.js';
-import type { Runtime } from '../../../../../src/node/runtime/runtime.js';
+import { StatsSummary } from '../../../../../src/node/kubelet/server/summary.js';
+import type { Container, Runtime } from '../../../../../src/node/runtime/runtime.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
 
 interface Summary {
@@ -26,7 +26,7 @@ describe('the summary of a node', () => {
   const use = { usedBytes: 30, capacityBytes: 100, availableBytes: 70, inodes: { total: 10, free: 4 } };
   const deps = {
     pods: { list: () => [pod], find: () => undefined },
-    runtime: {} as Runtime,
+    runtime: { imageDirectory: () => Promise.resolve(undefined) } as Runtime,
     clock: new ManualClock(),
     nodeName: 'one',
     root: tmpdir(),
@@ -35,7 +35,7 @@ describe('the summary of a node', () => {
   };
 
   it('names the volumes of claims with their use, and the disk', async () => {
-    const { node, pods } = (await statsSummary(deps)) as Summary;
+    const { node, pods } = (await new StatsSummary(deps).read()) as Summary;
     assert.deepEqual(
       pods[0]?.volume?.map(({ name, usedBytes, inodesFree, pvcRef }) => ({ name, usedBytes, inodesFree, pvcRef })),
       [
@@ -46,9 +46,35 @@ describe('the summary of a node', () => {
     assert.ok(node.fs && node.fs.capacityBytes > node.fs.usedBytes);
   });
 
-  it('leaves that out for those who measure processor and memory', async () => {
-    const { node, pods } = (await statsSummary(deps, true)) as Summary;
+  it('leaves that out for those who measure CPU and memory', async () => {
+    const { node, pods } = (await new StatsSummary(deps).read(true)) as Summary;
     assert.equal(node.fs, undefined);
     assert.equal(pods[0]?.volume, undefined);
+  });
+
+  it('has the CPU rate between two readings, and counts files at most once a minute', async () => {
+    const clock = new ManualClock();
+    const container = { id: 'c1', name: 'c', state: 'running', pid: 0, startedAtMs: clock.nowMs() };
+    const used = { cpuNanoseconds: 0, memoryBytes: 100 };
+    let counts = 0;
+    const runtime = {
+      imageDirectory: () => Promise.resolve(undefined),
+      stats: () => Promise.resolve(used),
+      diskUse: () => Promise.resolve({ writtenBytes: ++counts, logBytes: 10 }),
+    } as unknown as Runtime;
+    const limited = { ...pod, spec: { containers: [{ name: 'c', resources: { limits: { memory: '1k' } } }] } };
+    const observed = { sandboxes: [], containers: [container as Container] };
+    const pods = { list: () => [limited], find: () => ({ pod: limited, observed }) };
+    const summary = new StatsSummary({ ...deps, clock, runtime, pods });
+    const after = async (ms: number, cpuSeconds: number) => {
+      await clock.advance(ms);
+      used.cpuNanoseconds += cpuSeconds * 1e9;
+      const [{ cpu, memory, 'ephemeral-storage': disk }] = JSON.parse(JSON.stringify(await summary.read())).pods;
+      return [cpu.usageNanoCores, memory.availableBytes, disk.usedBytes];
+    };
+    assert.deepEqual(await after(10_000, 5), [5e8, 900, 11]);
+    assert.deepEqual(await after(10_000, 1), [1e8, 900, 11]);
+    assert.deepEqual(await after(10, 0), [1e8, 900, 11]);
+    assert.deepEqual(await after(60_000, 0), [0, 900, 12]);
   });
 });
