@@ -3,7 +3,7 @@
  * would follow it on the host. So the path is opened without following links, and the descriptor is bind-mounted at
  * `<pod>/volume-subpaths/<volume>/<container>/<index>`, which no container can reach. The runtime is given that place.
  */
-import { chmod, chown, mkdir, readdir, readlink, realpath, rmdir, unlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, readdir, readlink, realpath, rmdir, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { runOrThrow, type Command } from '../../host/command.js';
 import { mountsBelow, unmountBelow } from './mounts.js';
@@ -64,23 +64,17 @@ async function resolveExisting(root: string, segments: readonly string[]): Promi
 
 /** A new directory gets the owner and mode of its parent. */
 async function descend(parent: PinnedFile, name: string): Promise<PinnedFile> {
-  let isNew = false;
-  const child = await parent.child(name).catch(async (error: unknown) => {
-    if (codeOf(error) !== 'ENOENT') throw error;
-    // Another pod may make the same directory.
-    isNew =
-      (await ignoring(
-        ['EEXIST'],
-        mkdir(parent.entry(name)).then(() => true),
-      )) ?? false;
-    return parent.child(name);
-  });
+  const present = await ignoring(['ENOENT'], parent.child(name));
+  // Another pod may make the same directory at the same time.
+  if (!present) await ignoring(['EEXIST'], mkdir(parent.entry(name)));
+  const child = present ?? (await parent.child(name));
   try {
     if (child.stats.isSymbolicLink()) throw new VolumeError(`unexpected symbolic link "${name}" in subPath`);
-    if (isNew && child.stats.isDirectory()) {
+    if (!present && child.stats.isDirectory()) {
+      const { uid, gid, mode } = await stat(parent.path);
       // An NFS export may map root to another user.
-      await chown(child.path, parent.stats.uid, parent.stats.gid).catch(() => undefined);
-      await chmod(child.path, parent.stats.mode & 0o7777);
+      await chown(child.path, uid, gid).catch(() => undefined);
+      await chmod(child.path, mode & 0o7777);
     }
     return child;
   } catch (error) {

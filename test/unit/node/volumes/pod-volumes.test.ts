@@ -137,6 +137,7 @@ describe('pod volumes', () => {
     await assert.rejects(subPath('dangling/x'), /unexpected symbolic link/);
     await assert.rejects(subPath('../x'), /without '\.\.'/);
     assert.equal(await subPath('a/b'), join(path, 'a/b'));
+    assert.equal((await stat(join(path, 'a/b'))).mode & 0o7777, 0o777);
     assert.deepEqual(await readdir(join(root, 'outside')), []);
   });
 
