@@ -32,7 +32,13 @@ describe('programs run through a shell that stays', () => {
   });
 
   it('get every argument exactly as it was given', async () => {
-    const special = fc.constantFrom(...`'"\\\n\r\t $\`;&|<>(){}*?[]#~!%=-`.split(''), '$(id)', "'\\''", '\u0081', '\u0088');
+    const special = fc.constantFrom(
+      ...`'"\\\n\r\t $\`;&|<>(){}*?[]#~!%=-`.split(''),
+      '$(id)',
+      "'\\''",
+      '\u0081',
+      '\u0088',
+    );
     const word = fc.string({
       unit: fc.oneof(
         special,

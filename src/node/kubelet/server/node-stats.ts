@@ -20,7 +20,10 @@ export async function readNodeStats(): Promise<NodeStats | undefined> {
   const texts = await Promise.all(FILES.map((name) => readFile(`/proc/${name}`, 'utf8').catch(() => '')));
   const [meminfo = '', vmstat = '', stat = '', loadavg = '', pidMax, threadsMax] = texts;
   if (meminfo === '') return undefined;
-  const figure = (text: string, name: string) => Number(new RegExp(`^${name}:? +(\\d+)`, 'm').exec(text)?.[1] ?? 0);
+  const figure = (text: string, name: string) => {
+    const line = text.split('\n').find((one) => one.startsWith(`${name}:`) || one.startsWith(`${name} `));
+    return Number.parseInt(line?.slice(name.length + 1) ?? '0', 10);
+  };
   const bytes = (name: string) => figure(meminfo, name) * 1024;
   return {
     bootedAtMs: figure(stat, 'btime') * 1000,
