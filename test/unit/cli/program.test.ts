@@ -118,7 +118,7 @@ Options:
       assert.ok(text.includes(`${description} (`), `no doc for ${key}`);
       assert.ok(text.includes(`${environmentName(key)})`), `no variable for ${key}`);
     }
-    assert.ok(text.includes('--data-dir <dir> Where everything is kept (default: /var/lib/skein; SKEIN_DATA_DIR)'));
+    assert.ok(text.includes('--data-dir <dir> Directory for the store, keys, pod files and volumes (default: /var/lib/skein; SKEIN_DATA_DIR)'));
     assert.ok(
       text.includes(
         '--runtime <docker|containerd|process|fake> What runs containers; containerd without Docker Engine starts them faster (default: docker; SKEIN_RUNTIME)',
