@@ -1,6 +1,7 @@
 /** How long the proxy takes to write its rules: a full sync, then one changed endpoint, in a network namespace of its own. */
 import { systemClock } from '../../src/base/clock.js';
 import { systemCommand, type Command } from '../../src/host/command.js';
+import { requireAddress } from '../../src/base/ip-address.js';
 import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { IptablesProxier } from '../../src/node/proxy/iptables-proxier.js';
@@ -12,14 +13,14 @@ const ENDPOINTS = 10;
 
 function port(i: number, change = 0): ServicePortState {
   const cluster = Array.from({ length: ENDPOINTS }, (_, j) => ({
-    ip: `10.${100 + (i >> 8)}.${i & 255}.${j + 1 + (j === 0 ? change : 0)}`,
+    ip: requireAddress(`10.${100 + (i >> 8)}.${i & 255}.${j + 1 + (j === 0 ? change : 0)}`),
     port: 8080,
     local: false,
   }));
   return {
     name: `default/service-${i}:http`,
     protocol: 'TCP',
-    clusterIp: `10.96.${i >> 8}.${i & 255}`,
+    clusterIp: requireAddress(`10.96.${i >> 8}.${i & 255}`),
     port: 80,
     nodePort: 0,
     externalIps: [],

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { launchedCommand } from '../host/launcher.js';
 import { type Service } from '../base/lifecycle.js';
 import type { Node } from '../api/types/core-v1.js';
+import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { KernelEvents, RULES } from '../node/network/kernel-events.js';
@@ -12,6 +13,7 @@ import { createProxy } from '../node/proxy/proxy.js';
 import { SignOfLife } from '../node/proxy/sign-of-life.js';
 import { runsPods } from './config.js';
 import { dnsIp } from './identity.js';
+import { machinePorts } from './machine-ports.js';
 import { type NodeDeps } from './kubelet.js';
 import { NodeDns } from '../node/dns/node-dns.js';
 import type { NodeSettings } from './node-settings.js';
@@ -48,6 +50,7 @@ export function createNodeNetworking(
       resolvers: () => resolver.settings.servers,
     },
   );
+  const recorder = createEventRecorder(deps, { component: 'skein', host: nodeName });
   const ruleEvents = runsPods(config) ? new KernelEvents(deps, RULES) : undefined;
   const network = ruleEvents
     ? new NodeNetwork(
@@ -64,6 +67,7 @@ export function createNodeNetworking(
           ipv6: settings.ipv6,
           ownAddress: () => address.own,
           servedPorts,
+          recorder,
         },
         {
           nodeName,
@@ -75,8 +79,27 @@ export function createNodeNetworking(
       )
     : undefined;
   const proxy = createProxy(
-    { ...deps, command: launchedCommand, ipv6: settings.ipv6, rules: ruleEvents, place: address, signOfLife },
-    { mode: config.proxyMode, nodeName, clusterCidr: settings.clusterCidr },
+    {
+      ...deps,
+      command: launchedCommand,
+      ipv6: settings.ipv6,
+      rules: ruleEvents,
+      place: address,
+      signOfLife,
+      nodes,
+      recorder,
+      ingressPorts: servedPorts,
+    },
+    {
+      mode: config.proxyMode,
+      nodeName,
+      clusterCidr: settings.clusterCidr,
+      serviceCidr: settings.serviceCidr,
+      machinePorts: machinePorts(config),
+      peerPort: config.p2pPort,
+      healthPort: 10_256,
+      ...(settings.listenHost === '0.0.0.0' ? {} : { healthHost: settings.listenHost }),
+    },
   );
   return { resolver, dns, proxy, ruleEvents, network };
 }

@@ -46,7 +46,7 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
     deps.network.ready ? (await deps.runtime.list()).sandboxes.filter(({ state }) => state === 'ready') : undefined;
   const tableEvents = new KernelEvents(deps, TABLE_EVENTS);
   const enforcer = new PolicyEnforcer(
-    { ...deps, command: launchedCommand, tableEvents, nodeEvent, sandboxes },
+    { ...deps, command: launchedCommand, tableEvents, nodeEvent, sandboxes, recorder: events },
     { nodeName },
   );
   const isNodeReady = (name: string) => isReady(deps.nodes.get('', name));

@@ -9,7 +9,8 @@
  *
  * One round at a time. Without an address to hold nothing runs.
  */
-import { isIP } from 'node:net';
+import { parseAddress, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
+import type { Iproute } from '../../host/network-languages.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { runOrThrow, type Command, type CommandResult } from '../../host/command.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -54,8 +55,8 @@ interface Held {
 export class AddressHolder implements Service {
   readonly name = 'node/addresses';
   private readonly maps: Informer<ConfigMap>;
-  private wanted: ReadonlySet<string> = new Set();
-  private readonly held = new Map<string, Held>();
+  private wanted: ReadonlySet<IpAddress> = new Set();
+  private readonly held = new Map<IpAddress, Held>();
   private readonly asking = new Map<string, Promise<void>>();
   private cancel: Cancel | undefined;
   private renewing: Promise<void> | undefined;
@@ -71,8 +72,8 @@ export class AddressHolder implements Service {
     this.maps = new Informer(deps, CONFIGMAPS, { fieldSelector: `metadata.name=${ADDRESS_HOLDERS.name}` });
     const look = (map: ConfigMap | undefined) => {
       if (map && map.metadata.namespace !== ADDRESS_HOLDERS.namespace) return;
-      const mine = [...readHolders(map)].filter(([ip, node]) => node === options.nodeName && isIP(ip) > 0);
-      this.wanted = new Set(mine.map(([ip]) => ip));
+      const mine = [...readHolders(map)].filter(([, node]) => node === options.nodeName);
+      this.wanted = new Set(mine.flatMap(([ip]) => parseAddress(ip) ?? []).filter((ip) => !specialRangeOf(ip)));
       this.tick();
     };
     this.maps.addHandler({ onUpsert: look, onDelete: () => look(undefined) });
@@ -111,7 +112,7 @@ export class AddressHolder implements Service {
   private async renew(): Promise<void> {
     const { clock } = this.deps;
     const now = clock.monotonicMs();
-    const lines: string[] = [];
+    const lines: Iproute[] = [];
     for (const [ip, held] of this.held) {
       if (!this.wanted.has(ip)) {
         this.held.delete(ip);
@@ -142,11 +143,11 @@ export class AddressHolder implements Service {
     }
   }
 
-  private batch(lines: readonly string[]): Promise<CommandResult> {
+  private batch(lines: readonly Iproute[]): Promise<CommandResult> {
     return this.deps.command.run('ip', ['-force', '-batch', '-'], { input: `${lines.join('\n')}\n` });
   }
 
-  private async take(ip: string): Promise<void> {
+  private async take(ip: IpAddress): Promise<void> {
     const { clock, command, log } = this.deps;
     const device = await this.device();
     if (!linkOf(await runOrThrow(command, 'ip', look(device).split(' ')), device).pluggedIn) return;
@@ -170,7 +171,7 @@ export class AddressHolder implements Service {
     await announce(command, ip, device);
   }
 
-  private async check(ip: string, held: Held): Promise<void> {
+  private async check(ip: IpAddress, held: Held): Promise<void> {
     held.announcedMs = this.deps.clock.monotonicMs();
     const other = await answerer(this.deps.command, ip, held.device);
     if (other !== undefined) {
@@ -196,7 +197,7 @@ export class AddressHolder implements Service {
   }
 
   /** No node before this one has it for so long: most likely it is some other machine's, and the pool has it by mistake. */
-  private complain(ip: string, other: string): void {
+  private complain(ip: IpAddress, other: string): void {
     if (this.taken.has(ip)) return;
     this.taken.add(ip);
     this.deps.log.warn('another machine has an address of a load balancer', { ip, other });

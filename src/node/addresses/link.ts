@@ -3,6 +3,8 @@
  * The kernel has no way to do either, so small programs do.
  */
 import type { Command } from '../../host/command.js';
+import type { IpAddress } from '../../base/ip-address.js';
+import { iproute, type Iproute } from '../../host/network-languages.js';
 
 /** The packages of Debian that have them. */
 export const PROGRAMS: Readonly<Record<string, string>> = {
@@ -14,19 +16,20 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
 /** Machines of one link answer within a few milliseconds, busy ones too: their kernels do. */
 const SILENCE_MS = 500;
 
-const isSix = (ip: string) => ip.includes(':');
+const isSix = (ip: IpAddress) => ip.includes(':');
 
 /** An address for a while, for `ip`. One of IPv6 is never what this machine itself calls from: it may be gone soon. */
-export function put(ip: string, device: string, seconds: number): string {
+export function put(ip: IpAddress, device: string, seconds: number): Iproute {
   return isSix(ip)
-    ? `addr replace ${ip}/128 dev ${device} nodad valid_lft ${seconds} preferred_lft 0`
-    : `addr replace ${ip}/32 dev ${device} valid_lft ${seconds} preferred_lft ${seconds}`;
+    ? iproute`addr replace ${ip}/128 dev ${iproute.identifier(device)} nodad valid_lft ${seconds} preferred_lft 0`
+    : iproute`addr replace ${ip}/32 dev ${iproute.identifier(device)} valid_lft ${seconds} preferred_lft ${seconds}`;
 }
 
-export const drop = (ip: string, device: string): string => `addr del ${ip}/${isSix(ip) ? 128 : 32} dev ${device}`;
+export const drop = (ip: IpAddress, device: string): Iproute =>
+  iproute`addr del ${ip}/${isSix(ip) ? 128 : 32} dev ${iproute.identifier(device)}`;
 
 /** For `ip`: what {@link linkOf} reads. */
-export const look = (device: string): string => `link show dev ${device}`;
+export const look = (device: string): Iproute => iproute`link show dev ${iproute.identifier(device)}`;
 
 export interface Link {
   /** Its hardware address. */
@@ -45,7 +48,7 @@ export function linkOf(text: string, device: string): Link {
 /** The hardware address of another machine that has the address; undefined when there is none. `soon` is for who is in a hurry. */
 export async function answerer(
   command: Command,
-  ip: string,
+  ip: IpAddress,
   device: string,
   soon = false,
 ): Promise<string | undefined> {
@@ -71,7 +74,7 @@ export async function answerer(
 }
 
 /** Tells everybody on the link that the address is here now. */
-export async function announce(command: Command, ip: string, device: string): Promise<void> {
+export async function announce(command: Command, ip: IpAddress, device: string): Promise<void> {
   if (isSix(ip)) await command.run('ndptool', ['-t', 'na', '-U', '-T', ip, '-i', device, 'send']);
   else await command.run('arping', ['-U', '-q', '-c', '2', '-w', '2', '-I', device, ip]);
 }

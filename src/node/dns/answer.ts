@@ -176,10 +176,12 @@ function answerReverse(
   options: ZoneOptions,
 ): ZoneAnswer | undefined {
   const suffix = `svc.${options.clusterDomain}`;
-  const names = [
-    ...zone.servicesAt(ip).map((service) => `${service.name}.${service.namespace}.${suffix}`),
-    ...zone.endpointsAt(ip).map(({ service, label }) => `${label}.${service.name}.${service.namespace}.${suffix}`),
-  ];
+  const owners = zone.servicesAt(ip).map((service) => `${service.name}.${service.namespace}.${suffix}`);
+  // Anybody's endpoints can name a cluster IP; its reverse name is its Service's alone.
+  const names =
+    owners.length > 0
+      ? owners
+      : zone.endpointsAt(ip).map(({ service, label }) => `${label}.${service.name}.${service.namespace}.${suffix}`);
   // Addresses that are not the cluster's belong to somebody else's reverse zone.
   if (names.length === 0) return undefined;
   if (type !== 'PTR' && type !== 'ANY') return negative(RCODE.NOERROR, options);

@@ -1,4 +1,5 @@
 /** What cluster DNS knows: Services and the ready endpoints of headless ones, kept incrementally from informer events. */
+import { isPort, parseAddress } from '../../base/ip-address.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import { keyOf } from '../../api/object.js';
@@ -37,22 +38,25 @@ function serviceRecord({ metadata, spec }: Service): ServiceRecord {
     namespace: metadata.namespace ?? '',
     name: metadata.name ?? '',
     headless: !external && ips.includes('None'),
-    clusterIPs: external ? [] : ips.filter((ip) => ip !== 'None'),
+    clusterIPs: external ? [] : ips.flatMap((ip) => parseAddress(ip) ?? []),
     externalName: external ? spec.externalName?.replace(/\.$/, '') : undefined,
-    ports: (spec?.ports ?? []).map(({ name = '', protocol = 'TCP', port }) => ({ name, protocol, port })),
+    ports: (spec?.ports ?? [])
+      .filter(({ port }) => isPort(port))
+      .map(({ name = '', protocol = 'TCP', port }) => ({ name, protocol, port })),
   };
 }
 
 function endpointRecords(slice: EndpointSlice): EndpointRecord[] {
   const ports = (slice.ports ?? []).flatMap(({ name, protocol, port }) =>
-    port === undefined ? [] : [{ name: name ?? '', protocol: protocol ?? 'TCP', port }],
+    !isPort(port) ? [] : [{ name: name ?? '', protocol: protocol ?? 'TCP', port }],
   );
   if (slice.addressType === 'FQDN') return [];
-  return slice.endpoints
+  return (slice.endpoints ?? [])
     .filter(({ conditions }) => conditions?.ready !== false)
-    .flatMap(({ addresses, hostname }) =>
-      addresses.slice(0, 1).map((ip) => ({ ip, label: (hostname || dashed(ip)).toLowerCase(), ports })),
-    );
+    .flatMap(({ addresses, hostname }) => {
+      const ip = parseAddress(addresses?.[0]);
+      return ip ? [{ ip, label: (hostname || dashed(ip)).toLowerCase(), ports }] : [];
+    });
 }
 
 export class ZoneIndex {

@@ -24,6 +24,7 @@ import {
   hostnameOf,
   hostsFile,
   kernelHostnameOf,
+  nameSettingsProblem,
   type ClusterDns,
   type DnsSettings,
 } from './pod-network-files.js';
@@ -127,6 +128,8 @@ export class ContainerStarter {
         annotations: {},
       });
       this.worked(state, '');
+      const ignored = nameSettingsProblem(pod);
+      if (ignored) this.deps.event(pod, 'Warning', 'DNSConfigForming', ignored);
       return sandbox;
     } catch (error) {
       const text = `Failed to create pod sandbox: rpc error: code = Unknown desc = ${errorText(error)}`;

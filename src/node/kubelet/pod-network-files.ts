@@ -1,4 +1,6 @@
 /** What a pod sees of names: its hostname, `/etc/hosts` and resolver settings, as the kubelet makes them. */
+import { parseAddress, quoted } from '../../base/ip-address.js';
+import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../base/resolver-files.js';
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface DnsSettings {
@@ -68,6 +70,19 @@ export function dnsOf(pod: Pod, cluster: ClusterDns, host: DnsSettings): DnsSett
   };
 }
 
+/** The first of a pod's values that its hosts file or resolv.conf leaves out, as a sentence. */
+export function nameSettingsProblem({ spec }: Pod): string | undefined {
+  const { nameservers = [], searches = [], options = [] } = spec?.dnsConfig ?? {};
+  const aliases = spec?.hostAliases ?? [];
+  const [invalid] = [
+    ...aliases.map(({ ip }) => ip).filter((ip) => parseAddress(ip) === undefined),
+    ...[...aliases.flatMap(({ hostnames = [] }) => hostnames), ...searches].filter((name) => !isResolverWord(name)),
+    ...nameservers.filter((server) => !isNameserver(server)),
+    ...options.map(({ name = '', value = '' }) => name + value).filter((option) => !isResolverOption(option)),
+  ];
+  return invalid === undefined ? undefined : `${quoted(invalid)} in hostAliases or dnsConfig is invalid and is ignored`;
+}
+
 export function hostsFile(
   pod: Pod,
   ips: readonly string[],
@@ -85,12 +100,12 @@ export function hostsFile(
         'fe00::0\tip6-mcastprefix',
         'fe00::1\tip6-allnodes',
         'fe00::2\tip6-allrouters',
-        ...ips.map((ip) => (domain ? `${ip}\t${hostname}.${domain}\t${hostname}` : `${ip}\t${hostname}`)),
+        ...ips.flatMap((ip) => hostsEntry(ip, domain ? [`${hostname}.${domain}`, hostname] : [hostname])),
       ];
   const aliases = pod.spec?.hostAliases ?? [];
   if (aliases.length > 0) {
     lines.push('', '# Entries added by HostAliases.');
-    for (const { ip, hostnames = [] } of aliases) lines.push([ip, ...hostnames].join('\t'));
+    for (const { ip, hostnames = [] } of aliases) lines.push(...hostsEntry(ip, hostnames));
   }
   return `${lines.join('\n')}\n`;
 }

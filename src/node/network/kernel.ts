@@ -1,5 +1,7 @@
 /** Reads the kernel's network state and carries a {@link NetworkPlan} out, by means of iproute2 and iptables. */
-import { runOrThrow, type Command } from '../../host/command.js';
+import { CommandError, runOrThrow, type Command } from '../../host/command.js';
+import type { Iproute } from '../../host/network-languages.js';
+import { complaintOf } from '../../host/rejected-input.js';
 import { planIptablesRemoval } from './packet-filter.js';
 import { ROUTE_PROTOCOL, type NetworkSettings, type Observed, type ObservedIpv6 } from './model.js';
 import { hasIpv6, ipv6SysctlKeys, type Ipv6Plan } from './plan-ipv6.js';
@@ -103,16 +105,31 @@ export class Kernel {
     };
   }
 
-  async execute(plan: NetworkPlan): Promise<void> {
+  /** Returns the nodes whose lines were refused, with the complaint. Any other failure is thrown. */
+  async execute(plan: NetworkPlan): Promise<ReadonlyMap<string, string>> {
     const { command } = this;
-    const batch = async (program: string, lines: readonly string[]) => {
-      if (lines.length > 0) await runOrThrow(command, program, ['-batch', '-'], { input: `${lines.join('\n')}\n` });
+    const refused = new Map<string, string>();
+    const batch = async (program: string, lines: readonly Iproute[]) => {
+      if (lines.length === 0) return;
+      const args = ['-force', '-batch', '-'];
+      const result = await command.run(program, args, { input: `${lines.join('\n')}\n` });
+      if (result.code === 0) return;
+      // Each complaint is followed by the number of its line.
+      const parts = result.stderr.split(/^Command failed -:(\d+)$/m);
+      if (parts.length === 1) throw new CommandError(program, args, result);
+      for (let i = 1; i < parts.length; i += 2) {
+        const line = lines[Number(parts[i]) - 1];
+        const owner = line && plan.owners.get(line);
+        if (!owner) throw new CommandError(program, args, result);
+        refused.set(owner, complaintOf(parts[i - 1] ?? ''));
+      }
     };
     await batch('ip', plan.ip);
     await batch('bridge', plan.fdb);
     if (plan.iptables)
       await runOrThrow(command, 'iptables-restore', ['--noflush', '-w', '5'], { input: plan.iptables });
     if (plan.sysctls.length > 0) await runOrThrow(command, 'sysctl', ['-qw', ...plan.sysctls]);
+    return refused;
   }
 
   async executeIpv6({ sysctls, ip, iptables }: Ipv6Plan): Promise<void> {

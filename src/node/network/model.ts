@@ -1,4 +1,6 @@
 /** What the plans of both address families speak of: settings, nodes, and the kernel's state as it is found. */
+import { quoted, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
+import type { Iproute } from '../../host/network-languages.js';
 import { parseIp } from '../../base/ipv4.js';
 
 /** Marks our entries in the routing table (`/etc/iproute2/rt_protos` leaves this number free). */
@@ -24,10 +26,10 @@ export interface NetworkSettings {
 
 export interface Peer {
   readonly name: string;
-  readonly address: string;
-  readonly podCIDR: string;
+  readonly address: IpAddress;
+  readonly podCIDR: IpNetwork;
   /** Its IPv6 network, in a cluster that has both families. */
-  readonly podCIDR6?: string;
+  readonly podCIDR6?: IpNetwork;
 }
 
 /** This node. */
@@ -92,7 +94,15 @@ export interface ObservedIpv6 {
 }
 
 /** A locally administered MAC that everybody can derive from the IPv4 address: nothing has to be announced. */
-export function macOf(address: string): string {
+export function macOf(address: string): Iproute {
   const ip = parseIp(address) ?? 0;
-  return ['ee', '53', ...[24, 16, 8, 0].map((shift) => ((ip >>> shift) & 255).toString(16).padStart(2, '0'))].join(':');
+  return ['ee', '53', ...[24, 16, 8, 0].map((shift) => ((ip >>> shift) & 255).toString(16).padStart(2, '0'))].join(
+    ':',
+  ) as Iproute;
+}
+
+/** An address, network or MAC that `ip` printed, to be given back to it. */
+export function observedValue(text: string): Iproute {
+  if (!/^(default|[0-9a-f.:/]+)$/.test(text)) throw new RangeError(`${quoted(text)} is not an address`);
+  return text as Iproute;
 }

@@ -9,6 +9,7 @@ import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from '../../host/command.js';
+import type { Iproute } from '../../host/network-languages.js';
 import { formatIp, parseCidr, type Cidr } from '../../base/ipv4.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -17,6 +18,7 @@ import type { Metrics } from '../../base/metrics.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { Controller } from '../../client/controller.js';
 import type { Informer } from '../../client/informer.js';
+import { ProblemReporter, type ProblemReporterDeps } from '../../client/problem-reporter.js';
 import { address6, type ClusterIpv6 } from '../../api/cluster-ipv6.js';
 import { attachedAddresses, attachSandbox, detachSandbox, type Attachment } from './attachment.js';
 import { gatewayOf, gatewayOf6 } from './cidr.js';
@@ -28,6 +30,7 @@ import type { Ipv6Network, NetworkSettings, Peer, RouteMode } from './model.js';
 import type { Netlink } from './netlink/relay.js';
 import type { Ipv6Plan } from './plan-ipv6.js';
 import { OtherBackend } from './other-backend.js';
+import { internalIp, ipv6CidrOf, peerOf } from './peers.js';
 import { planNetwork, podMtu, uplinkOf } from './plan.js';
 
 export interface NetworkOptions {
@@ -56,7 +59,7 @@ export interface NetworkOptions {
   readonly verifyIntervalMs?: number;
 }
 
-export interface NetworkDeps {
+export interface NetworkDeps extends ProblemReporterDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
@@ -94,13 +97,7 @@ interface Identity {
   readonly ipv6?: Ipv6Network;
 }
 
-/** The node's InternalIP (IPv4), if it has one. */
-export function internalIp(node: Node): string | undefined {
-  return node.status?.addresses?.find(({ type, address }) => type === 'InternalIP' && address.includes('.'))?.address;
-}
-
-/** The node's IPv6 pod network, if it has one. */
-const ipv6CidrOf = (node: Node): string | undefined => node.spec?.podCIDRs?.find((cidr) => cidr.includes(':'));
+export { internalIp };
 
 /** Implements `PodNetwork` of node/runtime. `attach` and `detach` may overlap for different sandboxes. */
 export class NodeNetwork implements Service {
@@ -120,7 +117,7 @@ export class NodeNetwork implements Service {
   private told6: string | undefined;
   /** Of this run, by sandbox. */
   private readonly attached = new Map<string, { readonly pid: number; readonly addresses: readonly string[] }>();
-  private readonly complaints = new Set<string>();
+  private readonly problems: ProblemReporter;
   private ignoreEvents: () => void = () => undefined;
 
   constructor(
@@ -137,6 +134,7 @@ export class NodeNetwork implements Service {
       hostPorts: options.hostPorts ?? [],
       mtu: options.mtu ?? 0,
     };
+    this.problems = new ProblemReporter(deps);
     this.kernel = new Kernel(deps.command, this.settings);
     this.otherBackend = new OtherBackend(deps.command, this.settings);
     this.firewall = new Firewall(deps.command, { ...this.settings, tcpPorts: options.openPorts ?? [] });
@@ -288,8 +286,11 @@ export class NodeNetwork implements Service {
     if (!identity) return false;
     const observed = await this.kernel.observe(identity.ipv6 !== undefined);
     const own = this.deps.ownAddress?.() ?? identity.address;
-    const plan = planNetwork(this.settings, { ...identity, own }, this.peers(), observed);
-    await this.kernel.execute(plan);
+    const unrouted = new Map<string, string>();
+    const plan = planNetwork(this.settings, { ...identity, own }, this.peers(identity, unrouted), observed);
+    for (const { peer, reason } of plan.unreachable) unrouted.set(peer, reason);
+    const refused = await this.kernel.execute(plan);
+    for (const [peer, complaint] of refused) unrouted.set(peer, complaint);
     await this.otherBackend.admit('iptables', this.settings.clusterCidr, identity.podCIDR);
     const changedIpv6 = await this.applyIpv6(identity, plan.ipv6);
     const uplink = uplinkOf(observed.links, own);
@@ -306,13 +307,9 @@ export class NodeNetwork implements Service {
     const had6 = this.told6;
     this.told6 = this.address6;
     if (cidr && (!wasReady || this.told6 !== had6)) this.deps.onReady?.(formatIp(gatewayOf(cidr)));
-    const complaints = new Set(plan.unreachable.map(({ peer, reason }) => `${peer}: ${reason}`));
-    for (const complaint of complaints) {
-      if (!this.complaints.has(complaint)) this.deps.log.warn('no route to the pods of a node', { reason: complaint });
-    }
-    this.complaints.clear();
-    for (const complaint of complaints) this.complaints.add(complaint);
-    return plan.ip.length + plan.fdb.length + plan.sysctls.length > 0 || plan.iptables !== '' || changedIpv6;
+    this.reportUnrouted(unrouted);
+    const isStuck = (line: Iproute) => refused.has(plan.owners.get(line) ?? '');
+    return ![...plan.ip, ...plan.fdb].every(isStuck) || plan.sysctls.length > 0 || plan.iptables !== '' || changedIpv6;
   }
 
   /** Whatever is wrong with it, pods have IPv4. True when something had to be done. */
@@ -333,17 +330,26 @@ export class NodeNetwork implements Service {
   }
 
   /** Routes are taken away only once the whole list of nodes is known. */
-  private peers(): Peer[] | undefined {
+  private peers({ podCIDR, ipv6 }: Identity, unrouted: Map<string, string>): Peer[] | undefined {
     if (!this.deps.nodes.hasSynced) return undefined;
+    const ranges = { cluster: this.settings.clusterCidr, own: podCIDR };
+    const ranges6 = ipv6 && { cluster: ipv6.prefix, own: ipv6.podCIDR };
     return this.deps.nodes.list().flatMap((node) => {
       const name = node.metadata.name ?? '';
-      const address = internalIp(node);
-      const podCIDR = node.spec?.podCIDR;
-      const podCIDR6 = ipv6CidrOf(node);
-      return name !== this.options.nodeName && address && podCIDR
-        ? [{ name, address, podCIDR, ...(podCIDR6 === undefined ? {} : { podCIDR6 }) }]
-        : [];
+      const peer = name === this.options.nodeName ? undefined : peerOf(node, ranges, ranges6);
+      if (typeof peer === 'string') unrouted.set(name, peer);
+      return typeof peer === 'object' ? [peer] : [];
     });
+  }
+
+  private reportUnrouted(unrouted: ReadonlyMap<string, string>): void {
+    this.problems.report(
+      [...unrouted].flatMap(([name, why]) => {
+        const object = this.deps.nodes.get('', name);
+        const message = `${this.options.nodeName} has no route to the pods of this node: ${why}`;
+        return object ? [{ object, reason: 'FailedToCreateRoute', message }] : [];
+      }),
+    );
   }
 
   private async refreshIdentity(): Promise<Identity | undefined> {

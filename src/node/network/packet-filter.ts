@@ -5,6 +5,8 @@
  * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this machine itself, DNS
  * above all, is delivered (INPUT).
  */
+import { requireNetwork } from '../../base/ip-address.js';
+import { ipt, iptablesComment, type Iptables } from '../../host/network-languages.js';
 import type { NetworkSettings } from './model.js';
 
 interface OwnChain {
@@ -13,16 +15,18 @@ interface OwnChain {
   /** The built-in chain that leads into it. */
   readonly hook: string;
   /** In the spelling of `iptables-save`, so that what is there can be compared as text. */
-  readonly rules: readonly string[];
+  readonly rules: readonly Iptables[];
 }
 
 export type FilterSettings = Pick<NetworkSettings, 'clusterCidr' | 'bridge' | 'hostPorts'>;
 
 const DNS_PORT = 53;
 
-function chains({ clusterCidr, bridge, hostPorts }: FilterSettings, podCidr: string): readonly OwnChain[] {
-  const asked = [DNS_PORT, ...hostPorts].join(',');
-  const note = '-m comment --comment "skein services for pods"';
+function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
+  const [clusterCidr, podCidr] = [requireNetwork(settings.clusterCidr), requireNetwork(pods)];
+  const bridge = ipt.identifier(settings.bridge);
+  const asked = ipt.list([DNS_PORT, ...settings.hostPorts], ',');
+  const note = iptablesComment('skein services for pods');
   const isIpv6 = podCidr.includes(':');
   return [
     {
@@ -30,15 +34,15 @@ function chains({ clusterCidr, bridge, hostPorts }: FilterSettings, podCidr: str
       chain: 'SKEIN-INPUT',
       hook: 'INPUT',
       rules: [
-        `-A SKEIN-INPUT -i ${bridge} -p udp -m udp --dport ${DNS_PORT} ${note} -j ACCEPT`,
-        `-A SKEIN-INPUT -i ${bridge} -p tcp -m multiport --dports ${asked} ${note} -j ACCEPT`,
+        ipt`-A SKEIN-INPUT -i ${bridge} -p udp -m udp --dport ${DNS_PORT} ${note} -j ACCEPT`,
+        ipt`-A SKEIN-INPUT -i ${bridge} -p tcp -m multiport --dports ${asked} ${note} -j ACCEPT`,
         // Pods of nodes whose agent does not answer ask here.
-        ...['udp', 'tcp'].map(
+        ...[ipt`udp`, ipt`tcp`].map(
           (protocol) =>
-            `-A SKEIN-INPUT -s ${clusterCidr} -p ${protocol} -m ${protocol} --dport ${DNS_PORT} ${note} -j ACCEPT`,
+            ipt`-A SKEIN-INPUT -s ${clusterCidr} -p ${protocol} -m ${protocol} --dport ${DNS_PORT} ${note} -j ACCEPT`,
         ),
         // By ICMP pods find their gateway (RFC 4861).
-        ...(isIpv6 ? [`-A SKEIN-INPUT -i ${bridge} -p ipv6-icmp ${note} -j ACCEPT`] : []),
+        ...(isIpv6 ? [ipt`-A SKEIN-INPUT -i ${bridge} -p ipv6-icmp ${note} -j ACCEPT`] : []),
       ],
     },
     {
@@ -46,8 +50,8 @@ function chains({ clusterCidr, bridge, hostPorts }: FilterSettings, podCidr: str
       chain: 'SKEIN-FORWARD',
       hook: 'FORWARD',
       rules: [
-        `-A SKEIN-FORWARD -s ${clusterCidr} -m comment --comment "skein pods" -j ACCEPT`,
-        `-A SKEIN-FORWARD -d ${clusterCidr} -m comment --comment "skein pods" -j ACCEPT`,
+        ipt`-A SKEIN-FORWARD -s ${clusterCidr} -m comment --comment "skein pods" -j ACCEPT`,
+        ipt`-A SKEIN-FORWARD -d ${clusterCidr} -m comment --comment "skein pods" -j ACCEPT`,
       ],
     },
     {
@@ -55,9 +59,9 @@ function chains({ clusterCidr, bridge, hostPorts }: FilterSettings, podCidr: str
       chain: 'SKEIN-POSTROUTING',
       hook: 'POSTROUTING',
       rules: [
-        `-A SKEIN-POSTROUTING -d ${clusterCidr} -m comment --comment "pods reach pods without NAT" -j RETURN`,
-        `-A SKEIN-POSTROUTING -d ${isIpv6 ? 'ff00::/8' : '224.0.0.0/4'} -m comment --comment "no NAT for multicast" -j RETURN`,
-        `-A SKEIN-POSTROUTING -s ${podCidr} -m comment --comment "pods leaving the cluster" -j MASQUERADE --random-fully`,
+        ipt`-A SKEIN-POSTROUTING -d ${clusterCidr} -m comment --comment "pods reach pods without NAT" -j RETURN`,
+        ipt`-A SKEIN-POSTROUTING -d ${isIpv6 ? ipt`ff00::/8` : ipt`224.0.0.0/4`} -m comment --comment "no NAT for multicast" -j RETURN`,
+        ipt`-A SKEIN-POSTROUTING -s ${podCidr} -m comment --comment "pods leaving the cluster" -j MASQUERADE --random-fully`,
       ],
     },
   ];

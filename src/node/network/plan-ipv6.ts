@@ -3,10 +3,13 @@
  * a gateway on the bridge, a route to every other node; but all of them through the tunnel, whose outside is IPv4.
  */
 import { ipv6Of } from '../../api/cluster-ipv6.js';
+import { prefixLength, requireAddress, requireNetwork, type IpNetwork } from '../../base/ip-address.js';
+import { iproute, type Iproute } from '../../host/network-languages.js';
 import { gatewayOf6 } from './cidr.js';
 import { planIptables } from './packet-filter.js';
 import {
   macOf,
+  observedValue,
   ROUTE_PROTOCOL,
   type Ipv6Network,
   type NetworkSettings,
@@ -17,7 +20,7 @@ import {
 /** In the order of the steps. */
 export interface Ipv6Plan {
   readonly sysctls: readonly string[];
-  readonly ip: readonly string[];
+  readonly ip: readonly Iproute[];
   readonly iptables: string;
 }
 
@@ -45,13 +48,13 @@ export function planIpv6(
   /** The tunnel is the one that was observed. */
   keptTunnel: boolean,
 ): Ipv6Plan {
-  const { bridge, vxlanDevice } = settings;
-  const ip: string[] = [];
-  const address = `${gatewayOf6(podCIDR)}/${podCIDR.split('/')[1]}`;
+  const [bridge, vxlanDevice] = [iproute.identifier(settings.bridge), iproute.identifier(settings.vxlanDevice)];
+  const ip: Iproute[] = [];
+  const address = iproute`${requireAddress(gatewayOf6(podCIDR))}/${prefixLength(requireNetwork(podCIDR))}`;
   const present = observed.addresses.get(bridge) ?? [];
-  for (const other of present) if (other !== address) ip.push(`addr del ${other} dev ${bridge}`);
+  for (const other of present) if (other !== address) ip.push(iproute`addr del ${observedValue(other)} dev ${bridge}`);
   // Nobody else can have it, and pods must not wait for the kernel to make sure (`nodad`).
-  if (!present.includes(address)) ip.push(`addr add ${address} dev ${bridge} nodad`);
+  if (!present.includes(address)) ip.push(iproute`addr add ${address} dev ${bridge} nodad`);
 
   const neighbours = keptTunnel ? observed.neighbours : new Map<string, string>();
   const routes = new Map(keptTunnel ? observed.routes.map((route) => [route.dst, route.gateway]) : []);
@@ -59,26 +62,28 @@ export function planIpv6(
   const services = ipv6Of(prefix)?.services;
   const serviceRoute = observed.routes.find(({ dst }) => dst === services);
   if (services !== undefined && serviceRoute?.dev !== bridge) {
-    ip.push(`route replace ${services} dev ${bridge} proto ${ROUTE_PROTOCOL}`);
+    ip.push(iproute`route replace ${requireNetwork(services)} dev ${bridge} proto ${ROUTE_PROTOCOL}`);
   }
-  const wanted = new Map((peers ?? []).map((peer) => [peer.podCIDR6 ?? '', peer]));
+  const wanted = new Map((peers ?? []).flatMap((peer) => (peer.podCIDR6 ? [[peer.podCIDR6, peer] as const] : [])));
   const gateways = new Set<string>();
   for (const [dst, peer] of wanted) {
-    const gateway = gatewayOf6(dst);
+    const gateway = requireAddress(gatewayOf6(dst));
     gateways.add(gateway);
     const mac = macOf(peer.address);
     if (neighbours.get(gateway) !== mac) {
-      ip.push(`neigh replace ${gateway} lladdr ${mac} dev ${vxlanDevice} nud permanent`);
+      ip.push(iproute`neigh replace ${gateway} lladdr ${mac} dev ${vxlanDevice} nud permanent`);
     }
     if (routes.get(dst) !== gateway) {
-      ip.push(`route replace ${dst} via ${gateway} dev ${vxlanDevice} onlink proto ${ROUTE_PROTOCOL}`);
+      ip.push(iproute`route replace ${dst} via ${gateway} dev ${vxlanDevice} onlink proto ${ROUTE_PROTOCOL}`);
     }
   }
   if (peers) {
     for (const dst of routes.keys()) {
-      if (!wanted.has(dst) && dst !== services) ip.push(`route del ${dst} proto ${ROUTE_PROTOCOL}`);
+      if (!wanted.has(dst as IpNetwork) && dst !== services)
+        ip.push(iproute`route del ${observedValue(dst)} proto ${ROUTE_PROTOCOL}`);
     }
-    for (const gone of neighbours.keys()) if (!gateways.has(gone)) ip.push(`neigh del ${gone} dev ${vxlanDevice}`);
+    for (const gone of neighbours.keys())
+      if (!gateways.has(gone)) ip.push(iproute`neigh del ${observedValue(gone)} dev ${vxlanDevice}`);
   }
   const devices = wanted.size > 0 ? [bridge, vxlanDevice] : [bridge];
   return {

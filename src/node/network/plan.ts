@@ -8,10 +8,13 @@
  * Routes to other nodes carry {@link ROUTE_PROTOCOL}, so that ours are told from everybody else's.
  */
 import { contains, formatCidr, formatIp, parseCidr, parseIp, type Cidr } from '../../base/ipv4.js';
+import { firstAddress, hostNetwork, requireAddress, type IpAddress } from '../../base/ip-address.js';
+import { iproute, type Iproute } from '../../host/network-languages.js';
 import { gatewayOf } from './cidr.js';
 import { planIptables } from './packet-filter.js';
 import {
   macOf,
+  observedValue,
   ROUTE_PROTOCOL,
   VXLAN_OVERHEAD_BYTES,
   type NetworkSettings,
@@ -25,9 +28,11 @@ import { planIpv6, type Ipv6Plan } from './plan-ipv6.js';
 
 export interface NetworkPlan {
   /** Lines of `ip -batch`. */
-  readonly ip: readonly string[];
+  readonly ip: readonly Iproute[];
   /** Lines of `bridge -batch`. */
-  readonly fdb: readonly string[];
+  readonly fdb: readonly Iproute[];
+  /** The node that a line is for. When such a line fails, only that node goes without a route. */
+  readonly owners: ReadonlyMap<Iproute, string>;
   /** One `iptables-restore --noflush` transaction, or empty. */
   readonly iptables: string;
   /** `key=value` for `sysctl -w`; after `ip`, because some belong to a device. */
@@ -36,6 +41,12 @@ export interface NetworkPlan {
   readonly ipv6: Ipv6Plan | undefined;
   /** Peers that cannot be reached in this mode, with the reason. */
   readonly unreachable: readonly { readonly peer: string; readonly reason: string }[];
+}
+
+interface Steps {
+  readonly ip: Iproute[];
+  readonly fdb: Iproute[];
+  readonly ownedBy: (peer: Peer, line: Iproute) => Iproute;
 }
 
 /** The device that holds `address`, with the network it is on. */
@@ -70,18 +81,24 @@ export function planNetwork(
 ): NetworkPlan {
   const own = parseCidr(self.podCIDR);
   if (!own) throw new Error(`pod CIDR '${self.podCIDR}' is not an IPv4 network`);
-  const ip: string[] = [];
-  const fdb: string[] = [];
+  const owners = new Map<Iproute, string>();
+  const steps: Steps = {
+    ip: [],
+    fdb: [],
+    ownedBy(peer, line) {
+      owners.set(line, peer.name);
+      return line;
+    },
+  };
   const mtu = podMtu(settings, uplinkOf(observed.links, self.own ?? self.address));
-  planBridge(settings, own, mtu, observed, ip);
+  planBridge(settings, own, mtu, observed, steps);
 
   const unreachable: { peer: string; reason: string }[] = [];
   const direct: Peer[] = [];
   const tunnelled: Peer[] = [];
   for (const peer of peers ?? []) {
     const onLink = isOnLink(settings, observed.links, peer.address);
-    if (!parseCidr(peer.podCIDR)) unreachable.push({ peer: peer.name, reason: `bad pod CIDR '${peer.podCIDR}'` });
-    else if (settings.mode === 'vxlan' || (settings.mode === 'auto' && !onLink)) tunnelled.push(peer);
+    if (settings.mode === 'vxlan' || (settings.mode === 'auto' && !onLink)) tunnelled.push(peer);
     else if (onLink) direct.push(peer);
     else unreachable.push({ peer: peer.name, reason: `${peer.address} is not on-link and the mode is 'direct'` });
   }
@@ -90,19 +107,16 @@ export function planNetwork(
   const behind = [...new Set([...tunnelled, ...(peers6 ?? [])])];
   let keptTunnel = true;
   if (peers) {
-    keptTunnel = planVxlan(settings, self, own, mtu, behind, observed, ip, fdb);
+    keptTunnel = planVxlan(settings, self, own, mtu, behind, observed, steps);
     // A device takes its routes with it.
     const routes = keptTunnel ? observed.routes : observed.routes.filter(({ dev }) => dev !== settings.vxlanDevice);
-    planRoutes(settings, direct, tunnelled, routes, ip);
+    planRoutes(settings, direct, tunnelled, routes, steps);
   }
   return {
-    ip,
-    fdb,
-    iptables: planIptables(
-      { ...settings, clusterCidr: canonical(settings.clusterCidr) },
-      formatCidr(own),
-      observed.iptables,
-    ),
+    ip: steps.ip,
+    fdb: steps.fdb,
+    owners,
+    iptables: planIptables(settings, formatCidr(own), observed.iptables),
     sysctls: planSysctls(settings, behind.length > 0, observed),
     ipv6:
       self.ipv6 && observed.ipv6
@@ -112,18 +126,19 @@ export function planNetwork(
   };
 }
 
-function planBridge(settings: NetworkSettings, own: Cidr, mtu: number, observed: Observed, ip: string[]): void {
-  const { bridge } = settings;
-  const gateway = formatIp(gatewayOf(own));
-  const address = `${gateway}/${own.prefix}`;
+function planBridge(settings: NetworkSettings, own: Cidr, mtu: number, observed: Observed, { ip }: Steps): void {
+  const bridge = iproute.identifier(settings.bridge);
+  const gateway = requireAddress(formatIp(gatewayOf(own)));
+  const address = iproute`${gateway}/${own.prefix}`;
   const link = observed.links.find(({ name }) => name === bridge);
-  if (!link) ip.push(`link add ${bridge} type bridge`);
+  if (!link) ip.push(iproute`link add ${bridge} type bridge`);
   // A fixed MAC: a bridge without one changes it with its ports, and pods would lose their gateway for a while.
-  if (link?.mac !== macOf(gateway)) ip.push(`link set ${bridge} address ${macOf(gateway)}`);
-  if (link?.mtu !== mtu) ip.push(`link set ${bridge} mtu ${mtu}`);
-  for (const other of link?.addresses ?? []) if (other !== address) ip.push(`addr del ${other} dev ${bridge}`);
-  if (!link?.addresses.includes(address)) ip.push(`addr add ${address} dev ${bridge}`);
-  if (!link?.up) ip.push(`link set ${bridge} up`);
+  if (link?.mac !== macOf(gateway)) ip.push(iproute`link set ${bridge} address ${macOf(gateway)}`);
+  if (link?.mtu !== mtu) ip.push(iproute`link set ${bridge} mtu ${mtu}`);
+  for (const other of link?.addresses ?? [])
+    if (other !== address) ip.push(iproute`addr del ${observedValue(other)} dev ${bridge}`);
+  if (!link?.addresses.includes(address)) ip.push(iproute`addr add ${address} dev ${bridge}`);
+  if (!link?.up) ip.push(iproute`link set ${bridge} up`);
 }
 
 /** False when the device is made anew, so that nothing hangs on it. */
@@ -134,55 +149,52 @@ function planVxlan(
   mtu: number,
   peers: readonly Peer[],
   observed: Observed,
-  ip: string[],
-  fdb: string[],
+  { ip, fdb, ownedBy }: Steps,
 ): boolean {
-  const { vxlanDevice: device } = settings;
+  const device = iproute.identifier(settings.vxlanDevice);
   const link = observed.links.find(({ name }) => name === device);
   if (peers.length === 0) {
-    if (link) ip.push(`link del ${device}`);
+    if (link) ip.push(iproute`link del ${device}`);
     return false;
   }
   const mac = macOf(self.address);
-  const endpoint = `${formatIp(own.base)}/32`;
+  const endpoint = hostNetwork(requireAddress(formatIp(own.base)));
   // The MAC says for which node address the device was made: another one means to make it anew.
   const keep = link?.mac === mac;
-  if (link && !keep) ip.push(`link del ${device}`);
+  if (link && !keep) ip.push(iproute`link del ${device}`);
   if (!keep) {
     // A mapped address (NAT) is no one that packets can leave by; the kernel finds the one behind it, also when that changes.
-    const local = (self.own ?? self.address) === self.address ? `local ${self.address} ` : '';
+    const local =
+      (self.own ?? self.address) === self.address ? iproute`local ${requireAddress(self.address)} ` : iproute``;
+    const vxlan = iproute`type vxlan id ${settings.vni} ${local}dstport ${settings.vxlanPort} nolearning`;
+    ip.push(iproute`link add ${device} address ${mac} mtu ${mtu} ${vxlan}`);
+  }
+  for (const other of keep ? link.addresses : [])
+    if (other !== endpoint) ip.push(iproute`addr del ${observedValue(other)} dev ${device}`);
+  if (!keep || !link.addresses.includes(endpoint)) ip.push(iproute`addr add ${endpoint} dev ${device}`);
+  if (!keep || !link.up) ip.push(iproute`link set ${device} up`);
+
+  const neighbours = new Map<string, Peer>(peers.map((peer) => [firstAddress(peer.podCIDR), peer]));
+  const forwarding = new Map<string, Peer>(peers.map((peer) => [macOf(peer.address), peer]));
+  for (const [address, peer] of neighbours) {
+    const peerMac = macOf(peer.address);
+    if (keep && observed.neighbours.get(address) === peerMac) continue;
     ip.push(
-      `link add ${device} address ${mac} mtu ${mtu} type vxlan id ${settings.vni} ${local}` +
-        `dstport ${settings.vxlanPort} nolearning`,
+      ownedBy(peer, iproute`neigh replace ${firstAddress(peer.podCIDR)} lladdr ${peerMac} dev ${device} nud permanent`),
     );
   }
-  for (const other of keep ? link.addresses : []) if (other !== endpoint) ip.push(`addr del ${other} dev ${device}`);
-  if (!keep || !link.addresses.includes(endpoint)) ip.push(`addr add ${endpoint} dev ${device}`);
-  if (!keep || !link.up) ip.push(`link set ${device} up`);
-
-  const neighbours = new Map<string, string>();
-  const forwarding = new Map<string, string>();
-  for (const peer of peers) {
-    const cidr = parseCidr(peer.podCIDR);
-    if (cidr) neighbours.set(formatIp(cidr.base), macOf(peer.address));
-    forwarding.set(macOf(peer.address), peer.address);
-  }
-  for (const [address, peerMac] of neighbours) {
-    if (!keep || observed.neighbours.get(address) !== peerMac) {
-      ip.push(`neigh replace ${address} lladdr ${peerMac} dev ${device} nud permanent`);
-    }
-  }
-  for (const [peerMac, address] of forwarding) {
-    if (!keep || observed.forwarding.get(peerMac) !== address) {
-      fdb.push(`fdb replace ${peerMac} dev ${device} dst ${address} self permanent`);
-    }
+  for (const [peerMac, peer] of forwarding) {
+    if (keep && observed.forwarding.get(peerMac) === peer.address) continue;
+    fdb.push(
+      ownedBy(peer, iproute`fdb replace ${macOf(peer.address)} dev ${device} dst ${peer.address} self permanent`),
+    );
   }
   if (!keep) return false;
   for (const address of observed.neighbours.keys()) {
-    if (!neighbours.has(address)) ip.push(`neigh del ${address} dev ${device}`);
+    if (!neighbours.has(address)) ip.push(iproute`neigh del ${observedValue(address)} dev ${device}`);
   }
   for (const peerMac of observed.forwarding.keys()) {
-    if (!forwarding.has(peerMac)) fdb.push(`fdb del ${peerMac} dev ${device}`);
+    if (!forwarding.has(peerMac)) fdb.push(iproute`fdb del ${observedValue(peerMac)} dev ${device}`);
   }
   return true;
 }
@@ -192,27 +204,20 @@ function planRoutes(
   direct: readonly Peer[],
   tunnelled: readonly Peer[],
   routes: readonly ObservedRoute[],
-  ip: string[],
+  { ip, ownedBy }: Steps,
 ): void {
-  const wanted = new Map<string, { gateway: string; dev: string | undefined }>();
-  for (const peer of direct) wanted.set(canonical(peer.podCIDR), { gateway: peer.address, dev: undefined });
-  for (const peer of tunnelled) {
-    const dst = canonical(peer.podCIDR);
-    wanted.set(dst, { gateway: dst.split('/')[0] ?? '', dev: settings.vxlanDevice });
-  }
+  const wanted = new Map<string, { peer: Peer; gateway: IpAddress; tunnel: boolean }>();
+  for (const peer of direct) wanted.set(peer.podCIDR, { peer, gateway: peer.address, tunnel: false });
+  for (const peer of tunnelled) wanted.set(peer.podCIDR, { peer, gateway: firstAddress(peer.podCIDR), tunnel: true });
   const present = new Map(routes.map((route) => [route.dst, route]));
-  for (const dst of present.keys()) if (!wanted.has(dst)) ip.push(`route del ${dst} proto ${ROUTE_PROTOCOL}`);
-  for (const [dst, { gateway, dev }] of wanted) {
+  for (const dst of present.keys())
+    if (!wanted.has(dst)) ip.push(iproute`route del ${observedValue(dst)} proto ${ROUTE_PROTOCOL}`);
+  for (const [dst, { peer, gateway, tunnel }] of wanted) {
     const route = present.get(dst);
-    if (route?.gateway === gateway && (dev === undefined ? route.dev !== settings.vxlanDevice : route.dev === dev))
-      continue;
-    ip.push(`route replace ${dst} via ${gateway}${dev ? ` dev ${dev} onlink` : ''} proto ${ROUTE_PROTOCOL}`);
+    if (route?.gateway === gateway && (route.dev === settings.vxlanDevice) === tunnel) continue;
+    const way = tunnel ? iproute` dev ${iproute.identifier(settings.vxlanDevice)} onlink` : iproute``;
+    ip.push(ownedBy(peer, iproute`route replace ${peer.podCIDR} via ${gateway}${way} proto ${ROUTE_PROTOCOL}`));
   }
-}
-
-function canonical(cidr: string): string {
-  const parsed = parseCidr(cidr);
-  return parsed ? formatCidr(parsed) : cidr;
 }
 
 /** The keys that are read before planning. */

@@ -4,6 +4,7 @@
  * Policies of a pod's own namespace isolate it, each in the directions of its `policyTypes`; what any of them allows is allowed. Only
  * this node's pods are enforced here, so only policies that select one of them cost anything.
  */
+import type { IpAddress } from '../../base/ip-address.js';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../api/types/networking-v1.js';
 import { rangesOf } from './networks.js';
 import { matcherOf, type NamedPort, type PodDirectory, type PolicyPod } from './pod-directory.js';
@@ -14,8 +15,8 @@ import { familyOf, type Allowance, type Chain, type Direction, type Family, type
 export interface PolicyRules {
   readonly chains: ReadonlyMap<string, Chain>;
   /** The chain of each isolated pod's address. */
-  readonly ingress: ReadonlyMap<string, string>;
-  readonly egress: ReadonlyMap<string, string>;
+  readonly ingress: ReadonlyMap<IpAddress, string>;
+  readonly egress: ReadonlyMap<IpAddress, string>;
   /** The sets that the chains name. */
   readonly selections: ReadonlyMap<string, Selection>;
 }
@@ -34,7 +35,7 @@ export function compileRules(
     if (present) present.push(policy);
     else byNamespace.set(namespace, [policy]);
   }
-  const verdicts = { ingress: new Map<string, string>(), egress: new Map<string, string>() };
+  const verdicts = { ingress: new Map<IpAddress, string>(), egress: new Map<IpAddress, string>() };
   const chains = new Map<string, Chain>();
   const selections = new Map<string, Selection>();
   const known = new Map<string, string>();

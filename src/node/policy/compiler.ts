@@ -46,6 +46,12 @@ export class PolicyCompiler {
   }
 }
 
+/** The table of a world, computed from nothing. */
+export function compileOnce(world: PolicyWorld): PolicyTable {
+  const { selections, ...rules } = compileRules(world.node, world.policies, world.pods);
+  return { ...rules, sets: new Map([...selections].map(([name, selection]) => [name, filled(selection, world)])) };
+}
+
 const filled = (selection: Selection, world: PolicyWorld): AddressSet => ({
   family: selection.family,
   withPorts: selection.port !== undefined,

@@ -8,7 +8,7 @@
  * over by the next.
  */
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../host/command.js';
+import { CommandError, type Command } from '../../host/command.js';
 import { deferred, type Deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -21,14 +21,16 @@ import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Client } from '../../client/client.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { Informer } from '../../client/informer.js';
-import { PolicyCompiler, type PolicyWorld } from './compiler.js';
+import { ProblemReporter, type ProblemReporterDeps } from '../../client/problem-reporter.js';
+import { compileOnce, PolicyCompiler, type PolicyWorld } from './compiler.js';
 import { concernedNodes } from './concern.js';
+import { FaultyPolicies } from './faulty-policies.js';
 import { nodeAddressesOf } from './node-addresses.js';
 import { PacketFilter, PacketFilterUnusableError } from './packet-filter.js';
 import { PodDirectory } from './pod-directory.js';
 import { tellUnenforced } from './unenforced.js';
 
-export interface PolicyEnforcerDeps {
+export interface PolicyEnforcerDeps extends ProblemReporterDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
@@ -91,6 +93,8 @@ export class PolicyEnforcer implements Service {
   private readonly pods: Informer<Pod>;
   private readonly directory = new PodDirectory();
   private readonly compiler = new PolicyCompiler();
+  private readonly faulty = new FaultyPolicies();
+  private readonly problems: ProblemReporter;
   private readonly filter: PacketFilter;
   private readonly controller: Controller;
   private readonly waiting = new Set<Waiting>();
@@ -106,6 +110,7 @@ export class PolicyEnforcer implements Service {
     private readonly options: PolicyEnforcerOptions,
   ) {
     this.filter = new PacketFilter(deps.command);
+    this.problems = new ProblemReporter(deps);
     this.policies = new Informer(deps, NETWORKPOLICIES);
     this.namespaces = new Informer(deps, NAMESPACES);
     this.pods = new Informer(deps, PODS);
@@ -186,7 +191,7 @@ export class PolicyEnforcer implements Service {
     const { nodes } = this.deps;
     return {
       node: this.options.nodeName,
-      policies: this.policies.list(),
+      policies: this.policies.list().map((policy) => this.faulty.enforceable(policy)),
       namespaces: this.namespaces.list(),
       pods: this.directory,
       get nodeAddresses() {
@@ -204,7 +209,7 @@ export class PolicyEnforcer implements Service {
     // What an earlier life of the agent wrote stays in force until then.
     if (some && !(await this.watch())) return { requeueAfterMs: UNKNOWN_RETRY_MS };
     try {
-      await this.apply();
+      await this.applyWhatIsAccepted();
       await this.tell(undefined);
     } catch (error) {
       if (!(error instanceof PacketFilterUnusableError)) throw error;
@@ -220,14 +225,29 @@ export class PolicyEnforcer implements Service {
     return behind ? { requeueAfterMs: CATCH_UP_MS } : some ? { requeueAfterMs: verifyMs } : {};
   }
 
+  private async applyWhatIsAccepted(): Promise<void> {
+    try {
+      await this.apply();
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      const refusal = (policies: readonly NetworkPolicy[]) =>
+        this.filter.refusalOf(compileOnce({ ...this.world(), policies }));
+      if (!(await this.faulty.findRejected(this.policies.list(), refusal))) throw error;
+      await this.apply();
+    }
+    this.problems.report(this.faulty.problemsOf(this.policies.list()));
+  }
+
   private async apply(): Promise<void> {
     const { clock, metrics } = this.deps;
     const some = this.policies.list().length > 0;
     const began = clock.monotonicMs();
+    const isDue = began - this.verifiedMs >= (this.options.verifyMs ?? VERIFY_MS);
+    if (isDue) this.faulty.retryRejected();
     const table = this.compiler.compile(this.world());
     await this.follow(some);
     if (!some) return this.filter.remove();
-    if (began - this.verifiedMs >= (this.options.verifyMs ?? VERIFY_MS)) {
+    if (isDue) {
       await this.filter.verify();
       this.verifiedMs = began;
     }

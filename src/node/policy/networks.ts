@@ -1,7 +1,10 @@
 /** What `ipBlock`s come to, as ranges of addresses without overlaps: one look-up for the packet filter, however many there are. Pure. */
-import ipaddr from 'ipaddr.js';
+import { firstAddress, parseNetwork, prefixLength, requireAddress, type IpAddress } from '../../base/ip-address.js';
+import { formatIp, parseIp } from '../../base/ipv4.js';
+import { formatIp6, parseIp6 } from '../../base/ipv6.js';
+import { nft, type Nftables } from '../../host/network-languages.js';
 import type { IPBlock } from '../../api/types/networking-v1.js';
-import type { Family } from './table.js';
+import { familyOf, type Family } from './table.js';
 
 /** Both ends included. */
 interface Range {
@@ -12,36 +15,36 @@ interface Range {
 const BITS = { 4: 32, 6: 128 } as const;
 
 /** As `10.0.0.0-10.0.3.255`, in order. Blocks of the other family are left out. */
-export function rangesOf(blocks: readonly IPBlock[], family: Family): readonly string[] {
+export function rangesOf(blocks: readonly IPBlock[], family: Family): readonly Nftables[] {
   const ranges = blocks.flatMap(({ cidr, except = [] }) => {
     const [network, ...holes] = [cidr, ...except].map((one) => parse(one, family));
-    // The API lets no malformed one through. Should there be one, it matches nothing, and all other policies hold.
+    // A block with a malformed part matches nothing.
     if (!network || holes.some((hole) => !hole)) return [];
     return without(network, merge(holes.filter((hole) => hole !== undefined)));
   });
-  return merge(ranges).map(({ from, to }) => `${format(from, family)}-${format(to, family)}`);
+  return merge(ranges).map(({ from, to }) => nft`${format(from, family)}-${format(to, family)}`);
 }
 
 /** Whether an address is in one of the ranges that {@link rangesOf} gave. */
 export function isWithin(address: string, ranges: readonly string[]): boolean {
-  const value = valueOf(ipaddr.parse(address));
-  return ranges.some((range) => {
-    const [from, to] = range.split('-').map((one) => valueOf(ipaddr.parse(one)));
-    return from !== undefined && to !== undefined && from <= value && value <= to;
-  });
+  const value = valueOf(address);
+  for (let [low, high] = [0, ranges.length]; low < high;) {
+    const middle = (low + high) >> 1;
+    const [from = '', to = ''] = (ranges[middle] ?? '').split('-');
+    if (value < valueOf(from)) high = middle;
+    else if (value > valueOf(to)) low = middle + 1;
+    else return true;
+  }
+  return false;
 }
 
-const valueOf = (address: ipaddr.IPv4 | ipaddr.IPv6): bigint =>
-  address.toByteArray().reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
+const valueOf = (address: string): bigint => BigInt(parseIp(address) ?? parseIp6(address) ?? -1);
 
 function parse(cidr: string, family: Family): Range | undefined {
-  if (!ipaddr.isValidCIDR(cidr)) return undefined;
-  const [address, prefix] = ipaddr.parseCIDR(cidr);
-  if (address.kind() !== `ipv${family}`) return undefined;
-  const size = 1n << BigInt(BITS[family] - prefix);
-  const value = valueOf(address);
-  const from = value - (value % size);
-  return { from, to: from + size - 1n };
+  const network = parseNetwork(cidr);
+  if (network === undefined || familyOf(network) !== family) return undefined;
+  const from = valueOf(firstAddress(network));
+  return { from, to: from + (1n << BigInt(BITS[family] - prefixLength(network))) - 1n };
 }
 
 /** `holes` are in order and apart. */
@@ -66,9 +69,6 @@ function merge(ranges: readonly Range[]): Range[] {
   return merged;
 }
 
-function format(value: bigint, family: Family): string {
-  const bytes = Array.from({ length: BITS[family] / 8 }, (_, i) =>
-    Number((value >> BigInt(BITS[family] - 8 * (i + 1))) & 255n),
-  );
-  return ipaddr.fromByteArray(bytes).toString();
-}
+/** A range of IPv6 may begin or end among the IPv4-mapped addresses, which `parseAddress` refuses in objects. */
+const format = (value: bigint, family: Family): IpAddress =>
+  family === 4 ? requireAddress(formatIp(Number(value))) : (formatIp6(value) as IpAddress);

@@ -6,10 +6,12 @@
  * forwarded: upstream has it always allowed. Replies belong to their connection, whoever began it. All that the side sends which began it
  * is judged, not only its first packet: so a policy that quarantines a pod also ends the connections it has.
  */
+import type { IpAddress } from '../../base/ip-address.js';
+import { nft, type Nftables } from '../../host/network-languages.js';
 import { EMPTY_TABLE, familyOf } from './table.js';
 import type { AddressSet, Allowance, Chain, Family, Peer, PolicyTable, PortRange } from './table.js';
 
-export const TABLE = 'inet skein-policy';
+export const TABLE = nft`inet skein-policy`;
 
 /** Tells that somebody has taken the table away, as firewalls do that start anew; also of changes that replace it. */
 export const TABLE_EVENTS = {
@@ -18,39 +20,39 @@ export const TABLE_EVENTS = {
   missed: 'table-gone',
 } as const;
 
-const ADDRESS = { 4: 'ipv4_addr', 6: 'ipv6_addr' } as const;
-const HEADER = { 4: 'ip', 6: 'ip6' } as const;
+const ADDRESS = { 4: nft`ipv4_addr`, 6: nft`ipv6_addr` } as const;
+const HEADER = { 4: nft`ip`, 6: nft`ip6` } as const;
 const FAMILIES = [4, 6] as const;
 /** Elements in one statement, so that no line is endless. */
 const ELEMENTS_A_LINE = 500;
 
 /** Replaces whatever the table held. */
 export function renderTable(table: PolicyTable): string {
-  const lines = [`table ${TABLE}`, `delete table ${TABLE}`, `table ${TABLE} {`];
+  const lines = [nft`table ${TABLE}`, nft`delete table ${TABLE}`, nft`table ${TABLE} {`];
   for (const family of FAMILIES) {
     const address = ADDRESS[family];
     lines.push(
-      `set self${family} { type ${address} . ${address}; }`,
-      `map ingress${family} { type ${address} : verdict; }`,
-      `map egress${family} { type ${address} : verdict; }`,
+      nft`set self${family} { type ${address} . ${address}; }`,
+      nft`map ingress${family} { type ${address} : verdict; }`,
+      nft`map egress${family} { type ${address} : verdict; }`,
     );
   }
   lines.push(
-    'chain forward {',
+    nft`chain forward {`,
     // Before other filters, which may accept for good.
-    'type filter hook forward priority -5; policy accept;',
-    'ct direction reply accept',
-    'ct state related accept',
+    nft`type filter hook forward priority -5; policy accept;`,
+    nft`ct direction reply accept`,
+    nft`ct state related accept`,
     ...FAMILIES.flatMap((family) => {
       const header = HEADER[family];
       return [
-        `${header} saddr . ${header} daddr @self${family} accept`,
-        `${header} saddr vmap @egress${family}`,
-        `${header} daddr vmap @ingress${family}`,
+        nft`${header} saddr . ${header} daddr @self${family} accept`,
+        nft`${header} saddr vmap @egress${family}`,
+        nft`${header} daddr vmap @ingress${family}`,
       ];
     }),
-    '}',
-    '}',
+    nft`}`,
+    nft`}`,
   );
   return `${lines.join('\n')}\n${renderDifference(EMPTY_TABLE, table)}`;
 }
@@ -59,16 +61,16 @@ export const removeTable = (): string => `table ${TABLE}\ndelete table ${TABLE}\
 
 /** Empty when nothing changes. */
 export function renderDifference(before: PolicyTable, after: PolicyTable): string {
-  const lines: string[] = [];
+  const lines: Nftables[] = [];
   for (const [name, set] of after.sets) {
     const old = before.sets.get(name);
-    if (!old) lines.push(`add set ${TABLE} ${name} { type ${typeOf(set)}; }`);
+    if (!old) lines.push(nft`add set ${TABLE} ${nft.identifier(name)} { type ${typeOf(set)}; }`);
     changeElements(lines, name, old?.elements ?? new Set(), set.elements);
   }
   for (const [name, chain] of after.chains) {
     if (before.chains.has(name)) continue;
-    lines.push(`add chain ${TABLE} ${name}`);
-    for (const rule of rulesOf(chain)) lines.push(`add rule ${TABLE} ${name} ${rule}`);
+    lines.push(nft`add chain ${TABLE} ${nft.identifier(name)}`);
+    for (const rule of rulesOf(chain)) lines.push(nft`add rule ${TABLE} ${nft.identifier(name)} ${rule}`);
   }
   for (const family of FAMILIES) {
     changeElements(lines, `self${family}`, selves(before, family), selves(after, family));
@@ -77,65 +79,78 @@ export function renderDifference(before: PolicyTable, after: PolicyTable): strin
       changeElements(lines, map, jumps(before[direction], family), jumps(after[direction], family));
     }
   }
-  const chains = [...before.chains.keys()].filter((name) => !after.chains.has(name));
-  for (const name of chains) lines.push(`flush chain ${TABLE} ${name}`, `delete chain ${TABLE} ${name}`);
-  for (const name of before.sets.keys()) if (!after.sets.has(name)) lines.push(`delete set ${TABLE} ${name}`);
+  const gone = (old: ReadonlyMap<string, unknown>, now: ReadonlyMap<string, unknown>) =>
+    [...old.keys()].filter((name) => !now.has(name)).map((name) => nft.identifier(name));
+  for (const name of gone(before.chains, after.chains)) {
+    lines.push(nft`flush chain ${TABLE} ${name}`, nft`delete chain ${TABLE} ${name}`);
+  }
+  for (const name of gone(before.sets, after.sets)) lines.push(nft`delete set ${TABLE} ${name}`);
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
 
-function typeOf({ family, withPorts }: AddressSet): string {
-  return withPorts ? `${ADDRESS[family]} . inet_service` : ADDRESS[family];
+function typeOf({ family, withPorts }: AddressSet): Nftables {
+  return withPorts ? nft`${ADDRESS[family]} . inet_service` : ADDRESS[family];
 }
 
 /** What leaves comes first: a key of a map has one verdict at a time. */
-function changeElements(lines: string[], name: string, before: ReadonlySet<string>, after: ReadonlySet<string>): void {
+function changeElements(
+  lines: Nftables[],
+  name: string,
+  before: ReadonlySet<Nftables>,
+  after: ReadonlySet<Nftables>,
+): void {
   if (before === after) return;
-  const write = (verb: string, elements: readonly string[]) => {
+  const write = (verb: Nftables, elements: readonly Nftables[]) => {
     for (let i = 0; i < elements.length; i += ELEMENTS_A_LINE) {
-      lines.push(`${verb} element ${TABLE} ${name} { ${elements.slice(i, i + ELEMENTS_A_LINE).join(', ')} }`);
+      const some = nft.list(elements.slice(i, i + ELEMENTS_A_LINE), ', ');
+      lines.push(nft`${verb} element ${TABLE} ${nft.identifier(name)} { ${some} }`);
     }
   };
   write(
-    'delete',
+    nft`delete`,
     [...before].filter((element) => !after.has(element)),
   );
   write(
-    'add',
+    nft`add`,
     [...after].filter((element) => !before.has(element)),
   );
 }
 
-const jumps = (verdicts: ReadonlyMap<string, string>, family: Family) =>
+const jumps = (verdicts: ReadonlyMap<IpAddress, string>, family: Family) =>
   new Set(
-    [...verdicts].flatMap(([address, chain]) => (familyOf(address) === family ? [`${address} : jump ${chain}`] : [])),
+    [...verdicts].flatMap(([address, chain]) =>
+      familyOf(address) === family ? [nft`${address} : jump ${nft.identifier(chain)}`] : [],
+    ),
   );
 
 /** A pod may always speak to itself, also through a Service. */
 const selves = ({ ingress, egress }: PolicyTable, family: Family) =>
   new Set(
     [...ingress.keys(), ...egress.keys()].flatMap((address) =>
-      familyOf(address) === family ? [`${address} . ${address}`] : [],
+      familyOf(address) === family ? [nft`${address} . ${address}`] : [],
     ),
   );
 
-function rulesOf({ family, direction, allowances }: Chain): string[] {
-  const peer = `${HEADER[family]} ${direction === 'ingress' ? 'saddr' : 'daddr'}`;
-  return [...allowances.map((one) => `${matchOf(one, peer, HEADER[family])}return`), 'drop'];
+function rulesOf({ family, direction, allowances }: Chain): Nftables[] {
+  const peer = direction === 'ingress' ? nft`${HEADER[family]} saddr` : nft`${HEADER[family]} daddr`;
+  return [...allowances.map((one) => nft`${matchOf(one, peer, HEADER[family])}return`), nft`drop`];
 }
 
-function matchOf(allowance: Allowance, peer: string, header: string): string {
+const portField = (protocol: string) => nft`${nft.identifier(protocol.toLowerCase())} dport`;
+
+function matchOf(allowance: Allowance, peer: Nftables, header: Nftables): Nftables {
   if ('endpoints' in allowance) {
-    return `${header} daddr . ${allowance.protocol.toLowerCase()} dport @${allowance.endpoints} `;
+    return nft`${header} daddr . ${portField(allowance.protocol)} @${nft.identifier(allowance.endpoints)} `;
   }
   const { protocol, ports } = allowance;
-  const port = protocol && ports ? `${protocol.toLowerCase()} dport { ${ports.map(rangeText).join(', ')} } ` : '';
-  return `${peerText(allowance.peer, peer)}${port}`;
+  const port = protocol && ports ? nft`${portField(protocol)} { ${nft.list(ports.map(rangeText), ', ')} } ` : nft``;
+  return nft`${peerText(allowance.peer, peer)}${port}`;
 }
 
-const rangeText = ([from, to]: PortRange) => (from === to ? String(from) : `${from}-${to}`);
+const rangeText = ([from, to]: PortRange) => (from === to ? nft`${from}` : nft`${from}-${to}`);
 
-function peerText(peer: Peer, field: string): string {
-  if ('anywhere' in peer) return '';
-  if ('set' in peer) return `${field} @${peer.set} `;
-  return `${field} { ${peer.ranges.join(', ')} } `;
+function peerText(peer: Peer, field: Nftables): Nftables {
+  if ('anywhere' in peer) return nft``;
+  if ('set' in peer) return nft`${field} @${nft.identifier(peer.set)} `;
+  return nft`${field} { ${nft.list(peer.ranges, ', ')} } `;
 }

@@ -1,5 +1,6 @@
 /** The kernel's side of a {@link PolicyTable}: what was written last, and nft(8) to bring it in line. One call at a time. */
 import { CommandError, runOrThrow, type Command } from '../../host/command.js';
+import { complaintOf } from '../../host/rejected-input.js';
 import { removeTable, renderDifference, renderTable, TABLE } from './nftables.js';
 import { EMPTY_TABLE, type PolicyTable } from './table.js';
 
@@ -29,6 +30,15 @@ export class PacketFilter {
     this.written = table;
     this.absent = false;
     return text !== '';
+  }
+
+  /** Why nft or the kernel would refuse a table; nothing is changed. */
+  async refusalOf(table: PolicyTable): Promise<string | undefined> {
+    const { code, stderr } = await this.command.run('nft', ['-c', '-f', '-'], {
+      input: renderTable(table),
+      timeoutMs: TIMEOUT_MS,
+    });
+    return code === 0 ? undefined : complaintOf(stderr);
   }
 
   /** Without policies there is no table. */

@@ -4,8 +4,7 @@
  *
  * Pods on the host's network and pods that are over are left out: the former are seen as their node, the latter send nothing.
  */
-import { isIP } from 'node:net';
-import ipaddr from 'ipaddr.js';
+import { isPort, parseAddress, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';
 import type { DeepReadonly, LabelSelector } from '../../api/object.js';
 import { labelMatcher, type LabelMatcher } from '../../api/selectors/label.js';
@@ -24,13 +23,13 @@ export interface PolicyPod {
   readonly namespace: string;
   readonly node: string;
   readonly labels: Readonly<Record<string, string>>;
-  readonly addresses: readonly string[];
+  readonly addresses: readonly IpAddress[];
   readonly ports: readonly NamedPort[];
 }
 
 interface Entry extends PolicyPod {
   /** All that it was ever given; others may have got some of them since. */
-  readonly shown: readonly string[];
+  readonly shown: readonly IpAddress[];
 }
 
 type Selector = DeepReadonly<LabelSelector>;
@@ -68,7 +67,7 @@ const NONE: ReadonlyMap<string, PolicyPod> = new Map();
 
 export class PodDirectory {
   private readonly pods = new Map<string, Entry>();
-  private readonly claims = new Map<string, readonly string[]>();
+  private readonly claims = new Map<string, readonly IpAddress[]>();
   private readonly owners = new Map<string, string>();
   private readonly byNamespace = new Index();
   private readonly byLabel = new Index();
@@ -148,7 +147,7 @@ export class PodDirectory {
   }
 
   /** An address goes to whoever got it last: its former owner may be shown with it for a moment longer. */
-  private put(pod: Omit<PolicyPod, 'addresses'> & { readonly shown: readonly string[] }): void {
+  private put(pod: Omit<PolicyPod, 'addresses'> & { readonly shown: readonly IpAddress[] }): void {
     const { uid, shown } = pod;
     const before = this.pods.get(uid);
     if (before) this.forget(before);
@@ -183,21 +182,20 @@ export class PodDirectory {
   }
 }
 
-/** They become part of a script for nft: nothing but addresses gets there, each in one spelling. */
-export function usableAddresses(addresses: readonly string[]): string[] {
-  return addresses.flatMap((address) => {
-    const family = address.includes('%') ? 0 : isIP(address);
-    return family === 0 ? [] : [family === 4 ? address : ipaddr.IPv6.parse(address).toString()];
-  });
-}
+/** They become part of a script for nft: nothing but addresses gets there, each once and in one spelling. */
+export const usableAddresses = (addresses: readonly string[]): IpAddress[] => [
+  ...new Set(addresses.flatMap((address) => parseAddress(address) ?? [])),
+];
+
+export const isProtocol = (text: string): text is Protocol => text === 'TCP' || text === 'UDP' || text === 'SCTP';
 
 const labelKey = (namespace: string, key: string, value: string) => `${namespace}/${key}=${value}`;
 
 function namedPorts({ spec }: Pod): NamedPort[] {
   const sidecars = (spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
   return [...(spec?.containers ?? []), ...sidecars].flatMap(({ ports = [] }) =>
-    ports.flatMap(({ name, containerPort, protocol }) =>
-      name ? [{ name, port: containerPort, protocol: protocol ?? 'TCP' }] : [],
+    ports.flatMap(({ name, containerPort, protocol = 'TCP' }) =>
+      name && isPort(containerPort) && isProtocol(protocol) ? [{ name, port: containerPort, protocol }] : [],
     ),
   );
 }

@@ -1,6 +1,7 @@
 /** The ports that a rule of a NetworkPolicy names, by protocol. Pure. */
+import { isPort } from '../../base/ip-address.js';
 import type { NetworkPolicyPort } from '../../api/types/networking-v1.js';
-import type { NamedPort, Protocol } from './pod-directory.js';
+import { isProtocol, type NamedPort, type Protocol } from './pod-directory.js';
 import type { PortRange } from './table.js';
 
 export interface RulePorts {
@@ -11,12 +12,18 @@ export interface RulePorts {
 
 const ALL: PortRange = [0, 65535];
 
-/** Undefined when the rule is for all ports of all protocols. */
+export const isValidPort = ({ protocol = 'TCP', port, endPort }: NetworkPolicyPort): boolean =>
+  isProtocol(protocol) &&
+  (typeof port === 'string' || port === undefined
+    ? endPort === undefined
+    : isPort(port) && (endPort === undefined || (isPort(endPort) && endPort >= port)));
+
+/** Undefined when the rule is for all ports of all protocols. An invalid entry allows nothing. */
 export function portsOf(ports: readonly NetworkPolicyPort[] | undefined): RulePorts | undefined {
   if (!ports || ports.length === 0) return undefined;
   const ranges = new Map<Protocol, PortRange[]>();
   const named: { protocol: Protocol; name: string }[] = [];
-  for (const { protocol = 'TCP', port, endPort } of ports) {
+  for (const { protocol = 'TCP', port, endPort } of ports.filter(isValidPort)) {
     if (typeof port === 'string') named.push({ protocol, name: port });
     else add(ranges, protocol, port === undefined ? ALL : [port, endPort ?? port]);
   }
@@ -27,11 +34,8 @@ export function portsOf(ports: readonly NetworkPolicyPort[] | undefined): RulePo
 export function resolvePorts({ ranges, named }: RulePorts, pod: readonly NamedPort[]): RulePorts['ranges'] {
   if (named.length === 0) return ranges;
   const all = new Map([...ranges].map(([protocol, list]) => [protocol, [...list]]));
-  for (const { protocol, name } of named) {
-    for (const port of pod) {
-      if (port.name === name && port.protocol === protocol) add(all, protocol, [port.port, port.port]);
-    }
-  }
+  const wanted = new Set(named.map(({ protocol, name }) => `${protocol} ${name}`));
+  for (const { protocol, name, port } of pod) if (wanted.has(`${protocol} ${name}`)) add(all, protocol, [port, port]);
   return merged(all);
 }
 

@@ -1,5 +1,7 @@
 /** Which addresses a rule's selectors stand for: the content of one set of the packet filter. Pure. */
 import { createHash } from 'node:crypto';
+import type { IpAddress } from '../../base/ip-address.js';
+import { nft, type Nftables } from '../../host/network-languages.js';
 import type { DeepReadonly, LabelSelector } from '../../api/object.js';
 import { formatLabelSelector } from '../../api/selectors/label.js';
 import type { Namespace } from '../../api/types/core-v1.js';
@@ -30,7 +32,7 @@ export interface Population {
   readonly namespaces: readonly Namespace[];
   readonly pods: PodDirectory;
   /** Addresses by which other nodes' own programs reach pods here. */
-  readonly nodeAddresses: readonly string[];
+  readonly nodeAddresses: readonly IpAddress[];
 }
 
 export const EVERY: Selector = Object.freeze({});
@@ -71,18 +73,18 @@ export function nameOf({ family, selected, port, within = [] }: Selection): stri
 
 export const digest = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
-export function elementsOf(selection: Selection, population: Population): ReadonlySet<string> {
+export function elementsOf(selection: Selection, population: Population): ReadonlySet<Nftables> {
   const { family, selected, port, within } = selection;
-  const elements = new Set<string>();
+  const elements = new Set<Nftables>();
   for (const pod of members(selected, population)) {
     for (const address of pod.addresses) {
       if (familyOf(address) !== family || (within && !isWithin(address, within))) continue;
-      if (!port) elements.add(address);
-      else for (const own of pod.ports) if (isSame(own, port)) elements.add(`${address} . ${own.port}`);
+      if (!port) elements.add(nft`${address}`);
+      else for (const own of pod.ports) if (isSame(own, port)) elements.add(nft`${address} . ${own.port}`);
     }
   }
   if (!port && selected.some((one) => selectsProxies(one, population))) {
-    for (const address of population.nodeAddresses) if (familyOf(address) === family) elements.add(address);
+    for (const address of population.nodeAddresses) if (familyOf(address) === family) elements.add(nft`${address}`);
   }
   return elements;
 }

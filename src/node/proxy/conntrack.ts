@@ -2,9 +2,10 @@
  * Forgets UDP flows that the kernel would go on sending to endpoints that are gone, or to nowhere: TCP ends by itself,
  * UDP has no end. Needs the `conntrack` program; without it such flows last until they time out, which is logged once.
  */
-import type { Command } from '../../host/command.js';
+import { runOrThrow, type Command } from '../../host/command.js';
+import type { IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
-import type { HostPortState, ServicePortState } from './model.js';
+import { serviceKeyOfPort, type HostPortState, type ServicePortState } from './model.js';
 
 /** What flows may lead to. */
 export interface FlowTargets {
@@ -12,7 +13,23 @@ export interface FlowTargets {
   readonly hostPorts: readonly HostPortState[];
 }
 
-const forget = (...args: string[]): string[] => ['-D', '-p', 'udp', ...args];
+type Argument = `--${string}` | IpAddress | number;
+
+const forget = (...args: Argument[]): string[] => ['-D', '-p', 'udp', ...args.map(String)];
+
+/** Per Service or pod and sync: each call starts a process, and the next change of any Service waits for them. Further flows time out. */
+const MAX_CALLS = 256;
+
+/** Collects calls. The returned function is false once the owner has used up its share. */
+function collector(calls: string[][]): (owner: string, ...args: Argument[]) => boolean {
+  const counts = new Map<string, number>();
+  return (owner, ...args) => {
+    const count = (counts.get(owner) ?? 0) + 1;
+    counts.set(owner, count);
+    if (count <= MAX_CALLS) calls.push(forget(...args));
+    return count <= MAX_CALLS;
+  };
+}
 
 /** Arguments of the `conntrack -D` calls for a change. Pure. */
 export function staleFlows(before: FlowTargets | undefined, after: FlowTargets): string[][] {
@@ -31,11 +48,12 @@ function staleHostPorts(before: readonly HostPortState[], after: readonly HostPo
   const [old, now] = [targets(before), targets(after)];
   const gone = [...old].filter(([key]) => !now.has(key)).map(([, port]) => port);
   const come = [...now].filter(([key]) => !old.has(key)).map(([, port]) => port);
-  return [
-    ...gone.map(({ hostPort, podIp }) => forget('--orig-port-dst', String(hostPort), '--dst-nat', podIp)),
-    // Those from before there was a pod are not translated.
-    ...come.map(({ hostPort }) => forget('--orig-port-dst', String(hostPort))),
-  ];
+  const calls: string[][] = [];
+  const add = collector(calls);
+  for (const { pod, hostPort, podIp } of gone) add(pod, '--orig-port-dst', hostPort, '--dst-nat', podIp);
+  // Those from before there was a pod are not translated.
+  for (const { pod, hostPort } of come) add(pod, '--orig-port-dst', hostPort);
+  return calls;
 }
 
 function staleServices(
@@ -43,7 +61,7 @@ function staleServices(
   after: ReadonlyMap<string, ServicePortState>,
 ): string[][] {
   const calls: string[][] = [];
-  const add = (...args: string[]) => calls.push(forget(...args));
+  const add = collector(calls);
   const addresses = (port: ServicePortState) => [port.clusterIp, ...port.externalIps, ...port.loadBalancerIps];
   for (const [key, old] of before) {
     const now = after.get(key);
@@ -51,18 +69,37 @@ function staleServices(
     const usable = new Set(now?.cluster.map(({ ip, port }) => `${ip}:${port}`));
     for (const { ip, port } of old.cluster) {
       if (usable.has(`${ip}:${port}`)) continue;
-      for (const address of addresses(old)) add('--orig-dst', address, '--dst-nat', ip);
-      if (old.nodePort > 0) add('--orig-port-dst', String(old.nodePort), '--dst-nat', ip);
+      const owner = serviceKeyOfPort(old);
+      if (!addresses(old).every((address) => add(owner, '--orig-dst', address, '--dst-nat', ip))) break;
+      if (old.nodePort > 0) add(owner, '--orig-port-dst', old.nodePort, '--dst-nat', ip);
     }
   }
   for (const [key, now] of after) {
     const old = before.get(key);
     if (now.protocol !== 'UDP' || old === now || now.cluster.length === 0 || (old && old.cluster.length > 0)) continue;
     // Flows from before there was an endpoint are not translated.
-    for (const address of addresses(now)) add('--orig-dst', address);
-    if (now.nodePort > 0) add('--orig-port-dst', String(now.nodePort));
+    for (const address of addresses(now)) add(serviceKeyOfPort(now), '--orig-dst', address);
+    if (now.nodePort > 0) add(serviceKeyOfPort(now), '--orig-port-dst', now.nodePort);
   }
   return calls;
+}
+
+/** In seconds. A connection that is half closed for longer than `close_wait` would lose its translation. */
+const TIMEOUTS = [
+  { key: 'net/netfilter/nf_conntrack_tcp_timeout_established', kernel: 432_000, wanted: 86_400 },
+  { key: 'net/netfilter/nf_conntrack_tcp_timeout_close_wait', kernel: 60, wanted: 3_600 },
+] as const;
+
+/** Sets kube-proxy's timeouts where the kernel's defaults are in force; an administrator's values stay. Never rejects. */
+export async function setConntrackTimeouts(command: Command, log: Logger): Promise<void> {
+  try {
+    for (const { key, kernel, wanted } of TIMEOUTS) {
+      if (Number(await runOrThrow(command, 'sysctl', ['-n', key])) !== kernel) continue;
+      await runOrThrow(command, 'sysctl', ['-qw', `${key}=${wanted}`]);
+    }
+  } catch (error) {
+    log.warn('the conntrack timeouts could not be set', { error: errorText(error) });
+  }
 }
 
 export class ConntrackCleaner {

@@ -2,13 +2,14 @@
  * Writes the rules of one address family with `iptables-restore` or `ip6tables-restore`, atomically per table. The first sync, and any after a failure, writes everything
  * and deletes chains of earlier runs; later ones only what changed since.
  */
-import { runOrThrow, type Command } from '../../host/command.js';
+import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import { ConntrackCleaner, type FlowTargets } from './conntrack.js';
-import type { ProxyState } from './model.js';
+import { ConntrackCleaner, setConntrackTimeouts, type FlowTargets } from './conntrack.js';
+import type { Owner, ProxyState } from './model.js';
 import type { Proxier } from './proxier.js';
+import { Rejections } from './rejections.js';
 import type { SignOfLife } from './sign-of-life.js';
 import {
   fullTransaction,
@@ -86,6 +87,7 @@ export class IptablesProxier implements Proxier {
   /** What flows may lead to by the rules that were written last, also when others may have changed them since. */
   private targets: FlowTargets | undefined;
   private readonly conntrack: ConntrackCleaner;
+  private readonly rejections: Rejections;
   private readonly program: 'iptables' | 'ip6tables';
 
   constructor(
@@ -94,17 +96,35 @@ export class IptablesProxier implements Proxier {
   ) {
     this.conntrack = new ConntrackCleaner(deps.command, deps.log, options.ipv6 ? 'ipv6' : 'ipv4');
     this.program = options.ipv6 ? 'ip6tables' : 'iptables';
+    this.rejections = new Rejections((input) =>
+      deps.command.run(`${this.program}-restore`, RESTORE, { input, timeoutMs: RESTORE_TIMEOUT_MS }),
+    );
+  }
+
+  get rejected(): ReadonlyMap<Owner, string> {
+    return this.rejections.complaints;
   }
 
   async sync(state: ProxyState, full: boolean): Promise<void> {
+    if (this.options.standIns === undefined) {
+      this.options = { ...this.options, standIns: (await this.deps.signOfLife?.isKept()) ?? false };
+    }
+    const { rejections, options } = this;
+    await rejections.review(state, options, full);
+    try {
+      await this.write(rejections.without(state), full);
+    } catch (error) {
+      if (!(error instanceof CommandError) || !(await rejections.find(state, options))) throw error;
+      await this.write(rejections.without(state), true);
+    }
+  }
+
+  private async write(state: ProxyState, full: boolean): Promise<void> {
     const { command, clock, metrics } = this.deps;
     const began = clock.monotonicMs();
     const before = this.written;
     const ports = portsByKey(state);
     const partial = before !== undefined && !full;
-    if (this.options.standIns === undefined) {
-      this.options = { ...this.options, standIns: (await this.deps.signOfLife?.isKept()) ?? false };
-    }
     const rules = partial ? rerender(state, this.options, before) : renderRules(state, this.options);
     this.written = undefined;
     const changes = before ? partialTransaction(before.rules, rules) : '';
@@ -113,6 +133,8 @@ export class IptablesProxier implements Proxier {
       await runOrThrow(command, `${this.program}-restore`, RESTORE, { input: text, timeoutMs: RESTORE_TIMEOUT_MS });
     }
     const { targets } = this;
+    // The first rules load the conntrack module.
+    if (!targets && !this.options.ipv6) await setConntrackTimeouts(command, this.deps.log);
     this.targets = { ports, hostPorts: state.hostPorts };
     this.written = { ...this.targets, rules };
     await this.conntrack.clean(targets, this.targets);

@@ -1,32 +1,45 @@
 /**
- * From Services and EndpointSlices to what a proxier needs: one {@link ServicePortState} per Service port with its
- * endpoints already chosen by the traffic policies. Pure. The rules are kube-proxy's (`CategorizeEndpoints`): ready
- * endpoints first; when there are none, those that are serving while terminating.
+ * From Services, EndpointSlices and Pods to what a proxier needs: one {@link ServicePortState} per Service port with its endpoints already
+ * chosen by the traffic policies. Pure.
+ *
+ * Every value is parsed here, whatever the API has checked: stores hold objects from before a rule. What does not parse is left out and
+ * reported.
  */
+import {
+  ipFamilyOf,
+  isPort,
+  parseAddress,
+  parseNetwork,
+  quoted,
+  specialRangeOf,
+  type IpAddress,
+  type IpFamily,
+  type IpNetwork,
+} from '../../base/ip-address.js';
+import { keyOf } from '../../api/object.js';
+import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service, ServicePort } from '../../api/types/core-v1.js';
+import { candidatesOf, choose, isNodeLoopback, type EndpointState, type Report } from './endpoints.js';
 import { SERVED_BY_AGENTS } from './sign-of-life.js';
 
+export type { EndpointState };
 export type Protocol = 'TCP' | 'UDP' | 'SCTP';
 
-export interface EndpointState {
-  readonly ip: string;
-  readonly port: number;
-  /** On this node. */
-  readonly local: boolean;
-}
+/** The object that a rule is written for. */
+export type Owner = `${'Service' | 'Pod'} ${string}`;
 
 export interface ServicePortState {
   /** `namespace/name:port`, or `namespace/name` for a port without a name. */
   readonly name: string;
   readonly protocol: Protocol;
-  readonly clusterIp: string;
+  readonly clusterIp: IpAddress;
   readonly port: number;
   /** 0 without. */
   readonly nodePort: number;
-  readonly externalIps: readonly string[];
-  readonly loadBalancerIps: readonly string[];
-  readonly sourceRanges: readonly string[];
+  readonly externalIps: readonly IpAddress[];
+  readonly loadBalancerIps: readonly IpAddress[];
+  readonly sourceRanges: readonly IpNetwork[];
   /** Stickiness in seconds; 0 for none. */
   readonly affinitySeconds: number;
   readonly externalLocal: boolean;
@@ -43,60 +56,144 @@ export interface ServicePortState {
 
 export interface HostPortState {
   readonly pod: string;
-  readonly podIp: string;
+  readonly podIp: IpAddress;
   readonly protocol: Protocol;
-  readonly hostIp: string;
+  /** Empty for all addresses of the node. */
+  readonly hostIp: IpAddress | '';
   readonly hostPort: number;
   readonly containerPort: number;
+}
+
+/** The `healthCheckNodePort` of a Service. */
+export interface HealthCheck {
+  /** `namespace/name` */
+  readonly service: string;
+  readonly port: number;
+  /** Ready endpoints on this node. */
+  readonly localEndpoints: number;
 }
 
 export interface ProxyState {
   readonly services: readonly ServicePortState[];
   readonly hostPorts: readonly HostPortState[];
+  readonly healthChecks?: readonly HealthCheck[];
 }
 
-export type Family = 'IPv4' | 'IPv6';
-
-const isOf = (family: Family) => (ip: string) => ip !== '' && ip !== 'None' && ip.includes(':') === (family === 'IPv6');
 const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 const STAND_INS = 3;
 const SERVICE_PROXY_NAME = 'service.kubernetes.io/service-proxy-name';
+const HEADLESS = 'service.kubernetes.io/headless';
+const DEFAULT_AFFINITY_SECONDS = 10_800;
+const MAX_AFFINITY_SECONDS = 86_400;
+/** Rules grow with a Service's ports times its addresses, source ranges and endpoints; an object of a few kilobytes can ask for millions. */
+export const MAX_SERVICE_SIZE = 100_000;
+
+const ignore: Report = () => undefined;
+const isProtocol = (text: string): text is Protocol => text === 'TCP' || text === 'UDP' || text === 'SCTP';
+const isForProxy = ({ metadata: { labels } }: Service | EndpointSlice) =>
+  labels?.[SERVICE_PROXY_NAME] === undefined && labels?.[HEADLESS] === undefined;
+
+export const serviceKeyOfPort = ({ name }: ServicePortState): string => name.split(':', 1)[0] ?? name;
+
+/** The distinct addresses of one family. */
+function addressesOf(
+  texts: readonly (string | undefined)[],
+  family: IpFamily,
+  what: string,
+  report: Report,
+): IpAddress[] {
+  const found = new Set<IpAddress>();
+  for (const text of texts) {
+    const ip = parseAddress(text);
+    if (ip === undefined && text) report(`the ${what} ${quoted(text)} is not a valid IP address and is ignored`);
+    if (ip !== undefined && ipFamilyOf(ip) === family) found.add(ip);
+  }
+  return [...found];
+}
+
+function clusterIpOf(service: Service, family: IpFamily, report: Report): IpAddress | undefined {
+  const { clusterIP, clusterIPs = [], type } = service.spec ?? {};
+  if (!clusterIP || clusterIP === 'None' || type === 'ExternalName' || !isForProxy(service)) return undefined;
+  return addressesOf([...clusterIPs, clusterIP], family, 'cluster IP', report)[0];
+}
 
 /** False for headless and ExternalName Services, those without an address of that family, and those another proxy serves. */
-export function isProxied(service: Service, family: Family = 'IPv4'): boolean {
-  const ip = service.spec?.clusterIP;
-  if (!ip || ip === 'None' || service.spec?.type === 'ExternalName') return false;
-  return service.metadata.labels?.[SERVICE_PROXY_NAME] === undefined && clusterIpOf(service, family) !== undefined;
+export const isProxied = (service: Service, family: IpFamily = 'IPv4'): boolean =>
+  clusterIpOf(service, family, ignore) !== undefined;
+
+/** An invalid source range never opens a load balancer: without a valid one its addresses are not served. */
+function loadBalancerOf(
+  service: Service,
+  family: IpFamily,
+  report: Report,
+): Pick<ServicePortState, 'loadBalancerIps' | 'sourceRanges'> {
+  if (service.spec?.type !== 'LoadBalancer') return { loadBalancerIps: [], sourceRanges: [] };
+  const texts = sourceRangesOf(service);
+  const parsed = texts.map(parseNetwork);
+  const invalid = parsed.indexOf(undefined);
+  if (invalid >= 0) report(`the source range ${quoted(texts[invalid])} is not a valid CIDR and admits no client`);
+  const sourceRanges = parsed.flatMap((range) => (range && ipFamilyOf(range) === family ? [range] : []));
+  if (invalid >= 0 && sourceRanges.length === 0) return { loadBalancerIps: [], sourceRanges };
+  // ipMode Proxy: the load balancer must see the traffic, so nodes do not short-cut it.
+  const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) =>
+    ipMode === 'Proxy' ? [] : [ip],
+  );
+  return { loadBalancerIps: addressesOf(ips, family, 'load balancer IP', report), sourceRanges };
 }
 
-function clusterIpOf(service: Service, family: Family): string | undefined {
-  return [...(service.spec?.clusterIPs ?? []), service.spec?.clusterIP ?? ''].find(isOf(family));
+function affinitySecondsOf({ spec }: Service, report: Report): number {
+  if (spec?.sessionAffinity !== 'ClientIP') return 0;
+  const seconds = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? DEFAULT_AFFINITY_SECONDS;
+  if (Number.isInteger(seconds) && seconds > 0 && seconds <= MAX_AFFINITY_SECONDS) return seconds;
+  report(`the session affinity timeout ${quoted(seconds)} is invalid; the default is used`);
+  return DEFAULT_AFFINITY_SECONDS;
 }
 
-interface Candidate extends EndpointState {
-  readonly ready: boolean;
-  readonly servingTerminating: boolean;
+function usablePorts({ spec }: Service, report: Report): ServicePort[] {
+  const seen = new Set<string>();
+  return (spec?.ports ?? []).filter(({ name = '', protocol = 'TCP', port, nodePort }) => {
+    const key = `${protocol} ${name}`;
+    const usable = isProtocol(protocol) && isPort(port) && (!nodePort || isPort(nodePort)) && !seen.has(key);
+    if (usable) seen.add(key);
+    else report(`the port ${quoted(`${port}/${protocol}`)} is invalid and is ignored`);
+    return usable;
+  });
 }
 
 /** All ports of one Service in one address family, in the order of its spec; empty when it is not proxied. */
 export function servicePorts(
   service: Service,
-  slices: readonly EndpointSlice[],
+  allSlices: readonly EndpointSlice[],
   nodeName: string,
-  family: Family = 'IPv4',
+  family: IpFamily = 'IPv4',
+  report: Report = ignore,
 ): readonly ServicePortState[] {
-  const isOurs = isOf(family);
-  const clusterIp = clusterIpOf(service, family);
-  if (!isProxied(service, family) || clusterIp === undefined) return [];
+  const clusterIp = clusterIpOf(service, family, report);
+  if (clusterIp === undefined) return [];
   const spec = service.spec ?? {};
+  const slices = allSlices.filter((slice) => slice.addressType === family && isForProxy(slice));
   const external = spec.type === 'NodePort' || spec.type === 'LoadBalancer';
-  const name = `${service.metadata.namespace}/${service.metadata.name}`;
+  const name = keyOf(service);
   const internalLocal = spec.internalTrafficPolicy === 'Local';
   const externalLocal = (external || (spec.externalIPs ?? []).length > 0) && spec.externalTrafficPolicy === 'Local';
   const byAgents = internalLocal && slices.some(({ metadata }) => metadata.labels?.[MANAGED_BY] === SERVED_BY_AGENTS);
-  const ingress = spec.type === 'LoadBalancer' ? (service.status?.loadBalancer?.ingress ?? []) : [];
-  return (spec.ports ?? []).map((port) => {
-    const candidates = candidatesOf(port, slices, nodeName, family);
+  const externalIps = addressesOf(spec.externalIPs ?? [], family, 'external IP', report);
+  const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, report);
+  const affinitySeconds = affinitySecondsOf(service, report);
+  const ports = usablePorts(service, report);
+  const endpoints = slices.reduce((sum, slice) => sum + (slice.endpoints?.length || 1), 0);
+  const size = ports.length * (1 + externalIps.length + loadBalancerIps.length + sourceRanges.length + endpoints);
+  if (size > MAX_SERVICE_SIZE) {
+    report(
+      `the Service is not served: its ports times its addresses, source ranges and endpoints exceed ${MAX_SERVICE_SIZE}`,
+    );
+    return [];
+  }
+  return ports.map((port) => {
+    const candidates = candidatesOf(port, slices, nodeName, family, report).filter(({ ip }) => {
+      if (isNodeLoopback(ip)) report(`the endpoint ${ip} is a loopback address and is ignored`);
+      return !isNodeLoopback(ip);
+    });
     const cluster = choose(candidates);
     const local = internalLocal || externalLocal ? choose(candidates.filter((endpoint) => endpoint.local)) : [];
     return {
@@ -104,13 +201,11 @@ export function servicePorts(
       protocol: port.protocol ?? 'TCP',
       clusterIp,
       port: port.port,
-      nodePort: external ? (port.nodePort ?? 0) : 0,
-      externalIps: (spec.externalIPs ?? []).filter(isOurs),
-      // ipMode Proxy: the load balancer must see the traffic, so nodes do not short-cut it.
-      loadBalancerIps: ingress.flatMap(({ ip, ipMode }) => (ip && isOurs(ip) && ipMode !== 'Proxy' ? [ip] : [])),
-      sourceRanges: (spec.loadBalancerSourceRanges ?? []).filter(isOurs),
-      affinitySeconds:
-        spec.sessionAffinity === 'ClientIP' ? (spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 10_800) : 0,
+      nodePort: external ? port.nodePort || 0 : 0,
+      externalIps,
+      loadBalancerIps,
+      sourceRanges,
+      affinitySeconds,
       externalLocal,
       internalLocal,
       cluster,
@@ -119,6 +214,23 @@ export function servicePorts(
       ...(byAgents && local.length > 0 && cluster.length > local.length ? { standIns: neighbours(cluster) } : {}),
     };
   });
+}
+
+/** Terminating endpoints do not count, so that a load balancer stops sending while they still serve. */
+export function healthCheckOf(
+  service: Service,
+  slices: readonly EndpointSlice[],
+  nodeName: string,
+  family: IpFamily,
+): HealthCheck | undefined {
+  const { type, externalTrafficPolicy, healthCheckNodePort: port } = service.spec ?? {};
+  if (type !== 'LoadBalancer' || externalTrafficPolicy !== 'Local' || !isPort(port)) return undefined;
+  const ready = slices
+    .filter((slice) => slice.addressType === family && isForProxy(slice))
+    .flatMap(({ endpoints }) => endpoints ?? [])
+    .filter((endpoint) => endpoint.nodeName === nodeName && endpoint.conditions?.ready !== false)
+    .flatMap(({ addresses }) => parseAddress(addresses?.[0]) ?? []);
+  return { service: keyOf(service), port, localEndpoints: new Set(ready).size };
 }
 
 /** The next few after this node, so that each node stands in for as many as any other. */
@@ -134,8 +246,10 @@ export interface Place {
 }
 
 /** What is sent to this machine's mapped address arrives at its own. */
-export function atOwnAddress(port: ServicePortState, { current, own }: Place): ServicePortState {
-  const also = (ips: readonly string[]) => (ips.includes(current) && !ips.includes(own) ? [...ips, own] : ips);
+export function atOwnAddress(port: ServicePortState, place: Place): ServicePortState {
+  const [current, own] = [parseAddress(place.current), parseAddress(place.own)];
+  if (!current || !own || current === own) return port;
+  const also = (ips: readonly IpAddress[]) => (ips.includes(current) && !ips.includes(own) ? [...ips, own] : ips);
   return { ...port, externalIps: also(port.externalIps), loadBalancerIps: also(port.loadBalancerIps) };
 }
 
@@ -149,68 +263,25 @@ export function usableEndpoints(
   return found.length > 0 ? found : choose(candidatesOf(port, slices, nodeName, 'IPv6'));
 }
 
-function candidatesOf(
-  port: ServicePort,
-  slices: readonly EndpointSlice[],
-  nodeName: string,
-  family: Family,
-): Candidate[] {
-  const found = new Map<string, Candidate>();
-  for (const slice of slices) {
-    if (slice.addressType !== family) continue;
-    const target = slice.ports?.find(
-      (one) => (one.name ?? '') === (port.name ?? '') && (one.protocol ?? 'TCP') === (port.protocol ?? 'TCP'),
-    );
-    if (!target?.port) continue;
-    for (const endpoint of slice.endpoints) {
-      const ip = endpoint.addresses[0];
-      if (!ip) continue;
-      const { ready = true, serving = true, terminating = false } = endpoint.conditions ?? {};
-      const candidate = {
-        ip,
-        port: target.port,
-        local: endpoint.nodeName === nodeName,
-        ready,
-        servingTerminating: serving && terminating,
-      };
-      // While an endpoint moves between slices it is in both: the usable one counts.
-      const key = `${ip}:${target.port}`;
-      if (!found.get(key)?.ready) found.set(key, candidate);
-    }
-  }
-  return [...found.values()].sort((a, b) => (a.ip === b.ip ? a.port - b.port : a.ip < b.ip ? -1 : 1));
-}
-
-function choose(candidates: readonly Candidate[]): EndpointState[] {
-  const ready = candidates.filter((candidate) => candidate.ready);
-  const chosen = ready.length > 0 ? ready : candidates.filter((candidate) => candidate.servingTerminating);
-  return chosen.map(({ ip, port, local }) => ({ ip, port, local }));
-}
-
 /** Host ports of a pod on this node; none for host-network pods and pods that ended or have no address yet. */
-export function hostPorts(pod: Pod, family: Family = 'IPv4'): readonly HostPortState[] {
-  const isOurs = isOf(family);
-  const podIp = [pod.status?.podIP ?? '', ...(pod.status?.podIPs ?? []).map(({ ip }) => ip)].find(isOurs);
-  const phase = pod.status?.phase;
-  if (!podIp || pod.spec?.hostNetwork || phase === 'Succeeded' || phase === 'Failed') return [];
-  const containers = [
+export function hostPorts(pod: Pod, family: IpFamily = 'IPv4', report: Report = ignore): readonly HostPortState[] {
+  const { phase, podIP, podIPs = [] } = pod.status ?? {};
+  if (pod.spec?.hostNetwork || phase === 'Succeeded' || phase === 'Failed') return [];
+  const ports = [
     ...(pod.spec?.initContainers ?? []).filter((container) => container.restartPolicy === 'Always'),
     ...(pod.spec?.containers ?? []),
-  ];
-  return containers.flatMap((container) =>
-    (container.ports ?? []).flatMap(({ hostPort, containerPort, protocol, hostIP }) =>
-      hostPort && (!hostIP || isOurs(hostIP))
-        ? [
-            {
-              pod: `${pod.metadata.namespace}/${pod.metadata.name}`,
-              podIp,
-              protocol: protocol ?? 'TCP',
-              hostIp: hostIP && hostIP !== '0.0.0.0' && hostIP !== '::' ? hostIP : '',
-              hostPort,
-              containerPort,
-            },
-          ]
-        : [],
-    ),
-  );
+  ].flatMap((container) => (container.ports ?? []).filter(({ hostPort }) => hostPort));
+  if (ports.length === 0) return [];
+  const [podIp] = addressesOf([podIP, ...podIPs.map(({ ip }) => ip)], family, 'pod IP', report);
+  if (!podIp) return [];
+  return ports.flatMap(({ hostPort, containerPort, protocol = 'TCP', hostIP }): HostPortState[] => {
+    const ip = hostIP ? parseAddress(hostIP) : '';
+    if (!isPort(hostPort) || !isPort(containerPort) || !isProtocol(protocol) || ip === undefined) {
+      report(`the host port ${quoted(`${hostIP ?? ''}:${hostPort}/${protocol}`)} is invalid and is ignored`);
+      return [];
+    }
+    if (ip !== '' && ipFamilyOf(ip) !== family) return [];
+    const hostIp = ip === '' || specialRangeOf(ip) === 'unspecified' ? '' : ip;
+    return [{ pod: keyOf(pod), podIp, protocol, hostIp, hostPort, containerPort }];
+  });
 }

@@ -5,26 +5,31 @@
  */
 import type { Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
+import { parseAddress, parseNetwork } from '../../base/ip-address.js';
+import { sameJson } from '../../base/same-json.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { ENDPOINTSLICES, PODS, SERVICES } from '../../api/resource.js';
 import type { ClusterIpv6 } from '../../api/cluster-ipv6.js';
 import { keyOf } from '../../api/object.js';
-import type { Pod, Service as KubeService } from '../../api/types/core-v1.js';
+import type { Node, Pod, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Controller } from '../../client/controller.js';
 import { Informer } from '../../client/informer.js';
+import { ProblemReporter, type Problem, type ProblemReporterDeps } from '../../client/problem-reporter.js';
+import { portName, type Reservations } from './claims.js';
+import { HealthServers } from './health-servers.js';
 import { IptablesProxier } from './iptables-proxier.js';
-import type { Place } from './model.js';
+import type { HealthCheck, Owner, Place } from './model.js';
 import { ProgrammingLatency } from './programming-latency.js';
 import type { Proxier } from './proxier.js';
 import type { SignOfLife } from './sign-of-life.js';
-import { BY_SERVICE, serviceKeyOf, StateTracker } from './tracker.js';
+import { BY_SERVICE, serviceKeyOf, StateTracker, type TrackedState } from './tracker.js';
 import { UserspaceProxier } from './userspace/proxier.js';
 
-export interface ProxyDeps {
+export interface ProxyDeps extends ProblemReporterDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
@@ -37,6 +42,10 @@ export interface ProxyDeps {
   /** Says at once when others removed rules; without it that is mended at the next interval. */
   readonly rules?: { onChange(listener: () => void): () => void } | undefined;
   readonly signOfLife?: Pick<SignOfLife, 'isKept'>;
+  /** All nodes; started and stopped by the caller. Without them no port is reserved at their addresses. */
+  readonly nodes?: Informer<Node>;
+  /** TCP ports at which this node serves Ingresses and Gateways now. */
+  readonly ingressPorts?: () => Promise<Iterable<number>>;
 }
 
 export interface ProxyOptions {
@@ -45,6 +54,16 @@ export interface ProxyOptions {
   readonly nodeName: string;
   /** All pods; `10.244.0.0/16` unless told. Traffic to cluster IPs from elsewhere is masqueraded. */
   readonly clusterCidr?: string;
+  /** All cluster IPs; no external IP may be among them. */
+  readonly serviceCidr?: string;
+  /** TCP ports of the agent and of ssh, which no Service or host port may take on a node. */
+  readonly machinePorts?: Iterable<number>;
+  /** The TCP port at which peers talk, which no Service may take at any external address. */
+  readonly peerPort?: number;
+  /** Port of `/healthz` and `/livez`; none unless told. */
+  readonly healthPort?: number;
+  /** Where health checks are answered; all addresses unless told. */
+  readonly healthHost?: string;
   /** Masquerade all traffic to cluster IPs; false unless told. */
   readonly masqueradeAll?: boolean;
   /** Bit of the packet mark that asks for masquerading; 0x4000 unless told. */
@@ -62,6 +81,10 @@ export interface ProxyOptions {
 }
 
 const KEY = 'sync';
+const RESYNC_INTERVAL_MS = 60_000;
+const DEFAULT_CLUSTER_CIDR = '10.244.0.0/16';
+const VXLAN_PORT = portName(8472, 'UDP');
+const SCALE_DOWN_TAINT = 'ToBeDeletedByClusterAutoscaler';
 
 export interface Proxy extends Service {
   /** Where Services' requests go; absent where none are served. */
@@ -94,7 +117,7 @@ function createProxier(deps: ProxyDeps, options: ProxyOptions): Proxier {
   }
   return new IptablesProxier(deps, {
     ...iptablesOptions(options),
-    clusterCidr: options.clusterCidr ?? '10.244.0.0/16',
+    clusterCidr: options.clusterCidr ?? DEFAULT_CLUSTER_CIDR,
   });
 }
 
@@ -115,6 +138,9 @@ class NodeProxy implements Proxy {
   private readonly seconds;
   private readonly lastSync;
   private readonly latency: ProgrammingLatency;
+  private readonly health: HealthServers;
+  private healthProblem: string | undefined;
+  private readonly problems: ProblemReporter;
 
   constructor(
     private readonly deps: ProxyDeps,
@@ -136,6 +162,15 @@ class NodeProxy implements Proxy {
       'When the rules were last brought up to date',
     );
     this.latency = new ProgrammingLatency(deps.clock, metrics);
+    this.problems = new ProblemReporter(deps);
+    this.health = new HealthServers(
+      { clock: deps.clock, isNodeEligible: () => isEligible(deps.nodes?.get('', options.nodeName)) },
+      {
+        port: options.healthPort ?? 0,
+        host: options.healthHost,
+        timeoutMs: 2 * (options.resyncIntervalMs ?? RESYNC_INTERVAL_MS),
+      },
+    );
     this.services = new Informer(deps, SERVICES);
     this.slices = new Informer(deps, ENDPOINTSLICES, {
       indexes: {
@@ -151,7 +186,7 @@ class NodeProxy implements Proxy {
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
     this.controller = new Controller(deps, {
       name: 'proxy',
-      waitFor: [this.services, this.slices, this.pods],
+      waitFor: [this.services, this.slices, this.pods, ...(deps.nodes ? [deps.nodes] : [])],
       reconcile: () => this.sync(),
     });
   }
@@ -186,6 +221,10 @@ class NodeProxy implements Proxy {
       pod.spec?.initContainers?.some((container) => container.ports?.some(({ hostPort }) => hostPort));
     const pod = (object: Pod) => (hasHostPort(object) ? wake() : undefined);
     this.pods.addHandler({ onUpsert: pod, onDelete: pod });
+    this.deps.nodes?.addHandler({
+      onUpsert: (node, before) => (sameJson(node.status?.addresses, before?.status?.addresses) ? undefined : wake()),
+      onDelete: wake,
+    });
     const rewrite = () => {
       this.rulesLost = true;
       wake();
@@ -206,6 +245,7 @@ class NodeProxy implements Proxy {
     this.ignoreEvents();
     await this.controller.stop();
     await Promise.all([this.services, this.slices, this.pods].map((informer) => informer.stop()));
+    await this.health.stop();
     await this.proxier.stop();
   }
 
@@ -216,7 +256,7 @@ class NodeProxy implements Proxy {
 
   private async sync() {
     const { clock } = this.deps;
-    const { resyncIntervalMs = 60_000 } = this.options;
+    const { resyncIntervalMs = RESYNC_INTERVAL_MS } = this.options;
     const began = clock.monotonicMs();
     const due = this.fullDueMs;
     const full = began >= due || this.rulesLost;
@@ -224,9 +264,23 @@ class NodeProxy implements Proxy {
     // A failure makes the next sync a full one.
     this.fullDueMs = 0;
     const observe = this.latency.begin();
-    await this.proxier.sync(this.tracker.build(), full);
+    this.health.syncBegan();
+    const reserved = await this.reservations();
+    const state = this.tracker.build(reserved);
+    await this.proxier.sync(state, full);
     observe();
-    await this.syncIpv6(full);
+    const state6 = await this.syncIpv6(reserved, full);
+    this.health.syncSucceeded();
+    const rejected = [...(this.proxier.rejected ?? []), ...(this.ipv6?.rejected ?? [])];
+    const unserved = await this.serveHealthChecks([...(state6?.healthChecks ?? []), ...state.healthChecks]);
+    this.problems.report([
+      ...rejected.flatMap(([owner, why]) =>
+        this.problemOf(owner, 'RulesRejected', `this node cannot apply its rules: ${why}`),
+      ),
+      ...state.problems,
+      ...(state6?.problems ?? []),
+      ...unserved,
+    ]);
     const now = clock.monotonicMs();
     this.seconds.observe((now - began) / 1000);
     this.lastSync.set(clock.nowMs() / 1000);
@@ -235,18 +289,59 @@ class NodeProxy implements Proxy {
     return { requeueAfterMs: Math.max(1, this.fullDueMs - now) };
   }
 
+  private async reservations(): Promise<Reservations> {
+    const { clusterCidr = DEFAULT_CLUSTER_CIDR, serviceCidr, machinePorts = [], peerPort } = this.options;
+    const { nodes, place, ipv6, ingressPorts } = this.deps;
+    const tcp = (ports: Iterable<number>) => [...ports].map((port) => portName(port, 'TCP'));
+    const ofNodes = (nodes?.list() ?? [])
+      .flatMap(({ status }) => status?.addresses ?? [])
+      .map(({ address }) => address);
+    return {
+      networks: [clusterCidr, serviceCidr, ipv6?.current?.prefix].flatMap((text) => parseNetwork(text) ?? []),
+      nodeAddresses: new Set([...ofNodes, place?.current, place?.own].flatMap((text) => parseAddress(text) ?? [])),
+      machinePorts: new Set([...tcp(machinePorts), VXLAN_PORT]),
+      ingressPorts: new Set(tcp((await ingressPorts?.()) ?? [])),
+      peerPorts: new Set(tcp(peerPort === undefined ? [] : [peerPort])),
+    };
+  }
+
+  private async serveHealthChecks(checks: readonly HealthCheck[]): Promise<Problem[]> {
+    const failures = await this.health.serve(checks);
+    const own = failures.get(this.options.healthPort ?? 0);
+    if (own !== undefined && own !== this.healthProblem)
+      this.deps.log.warn('cannot listen on the health port of the proxy', { error: own });
+    this.healthProblem = own;
+    return checks.flatMap(({ service, port }) => {
+      const why = failures.get(port);
+      return why === undefined
+        ? []
+        : this.problemOf(
+            `Service ${service}`,
+            'FailedToStartServiceHealthcheck',
+            `cannot listen on port ${port}: ${why}`,
+          );
+    });
+  }
+
+  private problemOf(owner: Owner, reason: string, message: string): Problem[] {
+    const [kind, namespace = '', name = ''] = owner.split(/[ /]/);
+    const object = (kind === 'Pod' ? this.pods : this.services).get(namespace, name);
+    return object ? [{ object, reason, message }] : [];
+  }
+
   /** Whatever is wrong with it, IPv4 is served. */
-  private async syncIpv6(full: boolean): Promise<void> {
+  private async syncIpv6(reserved: Reservations, full: boolean): Promise<TrackedState | undefined> {
     const prefix = this.deps.ipv6?.current?.prefix;
-    if (prefix === undefined || this.options.mode !== 'iptables') return;
+    if (prefix === undefined || this.options.mode !== 'iptables') return undefined;
     this.ipv6 ??= new IptablesProxier(this.deps, {
       ...iptablesOptions(this.options),
       clusterCidr: prefix,
       ipv6: true,
     });
+    const state = this.tracker6.build(reserved);
     let problem: string | undefined;
     try {
-      await this.ipv6.sync(this.tracker6.build(), full || this.ipv6Problem !== undefined);
+      await this.ipv6.sync(state, full || this.ipv6Problem !== undefined);
     } catch (error) {
       problem = errorText(error);
     }
@@ -254,5 +349,9 @@ class NodeProxy implements Proxy {
       this.deps.log.warn('Services are not served by IPv6', { reason: problem });
     }
     this.ipv6Problem = problem;
+    return state;
   }
 }
+
+const isEligible = (node: Node | undefined): boolean =>
+  node?.metadata.deletionTimestamp === undefined && !node?.spec?.taints?.some(({ key }) => key === SCALE_DOWN_TAINT);

@@ -14,7 +14,9 @@
  * did, the small set of common chains.
  */
 import { createHash } from 'node:crypto';
-import type { EndpointState, HostPortState, ProxyState, ServicePortState } from './model.js';
+import { hostNetwork, ipFamilyOf, requireNetwork, type IpAddress } from '../../base/ip-address.js';
+import { ipt, iptablesComment as comment, type Iptables } from '../../host/network-languages.js';
+import type { EndpointState, HostPortState, Protocol, ProxyState, ServicePortState } from './model.js';
 import { WHILE_ANSWERED } from './sign-of-life.js';
 
 export interface RenderOptions {
@@ -33,20 +35,20 @@ export interface RenderOptions {
 }
 
 /** The nat chains of one Service port: chain name to its rules. */
-export type Block = ReadonlyMap<string, readonly string[]>;
+export type Block = ReadonlyMap<string, readonly Iptables[]>;
 
 export interface Rules {
   /** Blocks by Service port name and protocol. */
   readonly blocks: ReadonlyMap<string, Block>;
   /** Common chains, by table. */
-  readonly nat: ReadonlyMap<string, readonly string[]>;
-  readonly filter: ReadonlyMap<string, readonly string[]>;
+  readonly nat: ReadonlyMap<string, readonly Iptables[]>;
+  readonly filter: ReadonlyMap<string, readonly Iptables[]>;
 }
 
 /** Chain names are at most 28 characters: a prefix and 16 of the hash, as kube-proxy makes them. */
-export function chainName(prefix: string, ...parts: string[]): string {
+export function chainName(prefix: string, ...parts: string[]): Iptables {
   const digest = createHash('sha256').update(parts.join('')).digest();
-  return prefix + base32(digest).slice(0, 16);
+  return ipt.identifier(prefix + base32(digest).slice(0, 16));
 }
 
 const BASE32 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
@@ -58,21 +60,18 @@ function base32(bytes: Uint8Array): string {
 }
 
 const portKey = ({ name, protocol }: ServicePortState) => `${name}/${protocol.toLowerCase()}`;
-const comment = (text: string) => `-m comment --comment "${text}"`;
-/** An address as a rule has it. */
-const host = (ip: string) => `${ip}/${ip.includes(':') ? 128 : 32}`;
-const socket = (ip: string, port: number) => (ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`);
-const match = (protocol: string, port: number) => {
-  const lower = protocol.toLowerCase();
-  return `-m ${lower} -p ${lower} --dport ${port}`;
-};
+const PROTOCOLS: Readonly<Record<Protocol, Iptables>> = { TCP: ipt`tcp`, UDP: ipt`udp`, SCTP: ipt`sctp` };
+const NOTHING = ipt``;
+const socket = (ip: IpAddress, port: number) => (ipFamilyOf(ip) === 'IPv6' ? ipt`[${ip}]:${port}` : ipt`${ip}:${port}`);
+const match = (protocol: Protocol, port: number) =>
+  ipt`-m ${PROTOCOLS[protocol]} -p ${PROTOCOLS[protocol]} --dport ${port}`;
 
 interface ChainNames {
-  readonly service: string;
-  readonly local: string;
-  readonly external: string;
-  readonly firewall: string;
-  endpoint(at: EndpointState): string;
+  readonly service: Iptables;
+  readonly local: Iptables;
+  readonly external: Iptables;
+  readonly firewall: Iptables;
+  endpoint(at: EndpointState): Iptables;
 }
 
 /** Hashing takes most of the time of a small change among many Services, and a port that stays is the same object. */
@@ -108,17 +107,17 @@ export function render(state: ProxyState, options: RenderOptions): string {
 
 /** The chains of one Service port; empty when nothing can answer. */
 export function renderBlock(port: ServicePortState, options: RenderOptions): Block {
-  const block = new Map<string, string[]>();
+  const block = new Map<string, Iptables[]>();
   if (!port.anyEndpoint) return block;
   const chain = names(port);
   const external = hasExternal(port);
   if (usesClusterChain(port)) {
-    const rules: string[] = [];
+    const rules: Iptables[] = [];
     if (options.masqueradeAll) {
-      rules.push(`${clusterIpComment(port)} ${destination(port, port.clusterIp)} -j KUBE-MARK-MASQ`);
+      rules.push(ipt`${clusterIpComment(port)} ${destination(port, port.clusterIp)} -j KUBE-MARK-MASQ`);
     } else if (options.clusterCidr) {
       rules.push(
-        `${clusterIpComment(port)} ${destination(port, port.clusterIp)} ! -s ${options.clusterCidr} -j KUBE-MARK-MASQ`,
+        ipt`${clusterIpComment(port)} ${destination(port, port.clusterIp)} ! -s ${requireNetwork(options.clusterCidr)} -j KUBE-MARK-MASQ`,
       );
     }
     block.set(chain.service, [...rules, ...spread(port, port.cluster)]);
@@ -135,10 +134,10 @@ export function renderBlock(port: ServicePortState, options: RenderOptions): Blo
   if (external) block.set(chain.external, externalRules(port, options));
   if (port.sourceRanges.length > 0 && port.loadBalancerIps.length > 0) {
     const note = comment(`${port.name} loadbalancer IP`);
-    const rules = port.sourceRanges.map((range) => `${note} -s ${range} -j ${chain.external}`);
+    const rules = port.sourceRanges.map((range) => ipt`${note} -s ${range} -j ${chain.external}`);
     // A node that asks its own load balancer IP is seen with that IP as source, which no range would hold.
-    for (const ip of port.loadBalancerIps) rules.push(`${note} -s ${host(ip)} -j ${chain.external}`);
-    rules.push(`${comment(`other traffic to ${port.name} will be dropped by KUBE-PROXY-FIREWALL`)}`);
+    for (const ip of port.loadBalancerIps) rules.push(ipt`${note} -s ${hostNetwork(ip)} -j ${chain.external}`);
+    rules.push(ipt`${comment(`other traffic to ${port.name} will be dropped by KUBE-PROXY-FIREWALL`)}`);
     block.set(chain.firewall, rules);
   }
   for (const endpoint of [...usedEndpoints(port), ...standIns]) {
@@ -164,100 +163,110 @@ function usedEndpoints(port: ServicePortState): readonly EndpointState[] {
 }
 
 const clusterIpComment = (port: ServicePortState) => comment(`${port.name} cluster IP`);
-const destination = (port: ServicePortState, ip: string) => `${match(port.protocol, port.port)} -d ${host(ip)}`;
+const destination = (port: ServicePortState, ip: IpAddress) =>
+  ipt`${match(port.protocol, port.port)} -d ${hostNetwork(ip)}`;
 
-function externalRules(port: ServicePortState, options: RenderOptions): string[] {
+function externalRules(port: ServicePortState, options: RenderOptions): Iptables[] {
   const chain = names(port);
-  const rules: string[] = [];
+  const rules: Iptables[] = [];
   if (!port.externalLocal) {
-    rules.push(`${comment(`masquerade traffic for ${port.name} external destinations`)} -j KUBE-MARK-MASQ`);
-    rules.push(`-j ${chain.service}`);
+    rules.push(ipt`${comment(`masquerade traffic for ${port.name} external destinations`)} -j KUBE-MARK-MASQ`);
+    rules.push(ipt`-j ${chain.service}`);
     return rules;
   }
   // Policy Local is for traffic from outside. From pods and from this node every endpoint will do, as for a cluster IP.
   if (port.cluster.length > 0) {
     if (options.clusterCidr) {
       rules.push(
-        `${comment(`pod traffic for ${port.name} external destinations`)} -s ${options.clusterCidr} -j ${chain.service}`,
+        ipt`${comment(`pod traffic for ${port.name} external destinations`)} -s ${requireNetwork(options.clusterCidr)} -j ${chain.service}`,
       );
     }
-    const local = '-m addrtype --src-type LOCAL';
+    const local = ipt`-m addrtype --src-type LOCAL`;
     rules.push(
-      `${comment(`masquerade LOCAL traffic for ${port.name} external destinations`)} ${local} -j KUBE-MARK-MASQ`,
+      ipt`${comment(`masquerade LOCAL traffic for ${port.name} external destinations`)} ${local} -j KUBE-MARK-MASQ`,
     );
-    rules.push(`${comment(`route LOCAL traffic for ${port.name} external destinations`)} ${local} -j ${chain.service}`);
+    rules.push(
+      ipt`${comment(`route LOCAL traffic for ${port.name} external destinations`)} ${local} -j ${chain.service}`,
+    );
   }
-  if (port.local.length > 0) rules.push(`-j ${chain.local}`);
+  if (port.local.length > 0) rules.push(ipt`-j ${chain.local}`);
   return rules;
 }
 
-const lead = (port: ServicePortState, at: EndpointState, condition: string): string =>
-  `${comment(`${port.name} -> ${at.ip}:${at.port}`)} ${condition} -j ${names(port).endpoint(at)}`;
+const lead = (port: ServicePortState, at: EndpointState, condition: Iptables): Iptables =>
+  ipt`${comment(`${port.name} -> ${at.ip}:${at.port}`)} ${condition} -j ${names(port).endpoint(at)}`;
 
 /** Affinity first, then an even spread: the n-th rule of m is taken with probability 1/(m-n). */
-function spread(port: ServicePortState, endpoints: readonly EndpointState[]): string[] {
+function spread(port: ServicePortState, endpoints: readonly EndpointState[]): Iptables[] {
   const chain = names(port);
-  const rules: string[] = [];
+  const rules: Iptables[] = [];
   if (port.affinitySeconds > 0) {
     for (const at of endpoints) {
       const sep = chain.endpoint(at);
       rules.push(
-        `${comment(`${port.name} -> ${at.ip}:${at.port}`)} -m recent --name ${sep} ` +
-          `--rcheck --seconds ${port.affinitySeconds} --reap -j ${sep}`,
+        ipt`${comment(`${port.name} -> ${at.ip}:${at.port}`)} -m recent --name ${sep} --rcheck --seconds ${port.affinitySeconds} --reap -j ${sep}`,
       );
     }
   }
   endpoints.forEach((at, i) => {
     const left = endpoints.length - i;
-    const chance = left > 1 ? ` -m statistic --mode random --probability ${(1 / left).toFixed(10)}` : '';
-    rules.push(`${comment(`${port.name} -> ${at.ip}:${at.port}`)}${chance} -j ${chain.endpoint(at)}`);
+    const chance =
+      left > 1 ? ipt` -m statistic --mode random --probability ${ipt.identifier((1 / left).toFixed(10))}` : NOTHING;
+    rules.push(ipt`${comment(`${port.name} -> ${at.ip}:${at.port}`)}${chance} -j ${chain.endpoint(at)}`);
   });
   return rules;
 }
 
-function endpointRules(port: ServicePortState, at: EndpointState): string[] {
-  const protocol = port.protocol.toLowerCase();
+function endpointRules(port: ServicePortState, at: EndpointState): Iptables[] {
+  const protocol = PROTOCOLS[port.protocol];
   const note = comment(port.name);
-  const recent = port.affinitySeconds > 0 ? ` -m recent --name ${names(port).endpoint(at)} --set` : '';
+  const recent = port.affinitySeconds > 0 ? ipt` -m recent --name ${names(port).endpoint(at)} --set` : NOTHING;
   return [
     // Hairpin: a pod that reaches itself must see another source than its own.
-    `${note} -s ${host(at.ip)} -j KUBE-MARK-MASQ`,
-    `${note}${recent} -m ${protocol} -p ${protocol} -j DNAT --to-destination ${socket(at.ip, at.port)}`,
+    ipt`${note} -s ${hostNetwork(at.ip)} -j KUBE-MARK-MASQ`,
+    ipt`${note}${recent} -m ${protocol} -p ${protocol} -j DNAT --to-destination ${socket(at.ip, at.port)}`,
   ];
 }
 
 interface Common {
-  readonly nat: Map<string, string[]>;
-  readonly filter: Map<string, string[]>;
+  readonly nat: Map<string, Iptables[]>;
+  readonly filter: Map<string, Iptables[]>;
 }
 
 function renderCommon(state: ProxyState, options: RenderOptions): Common {
-  const mark = `0x${options.masqueradeMark.toString(16)}`;
-  const services: string[] = [];
-  const nodePorts: string[] = [];
-  const refused: string[] = [];
-  const refusedExternal: string[] = [];
-  const firewall: string[] = [];
+  const mark = ipt.identifier(`0x${options.masqueradeMark.toString(16)}`);
+  const services: Iptables[] = [];
+  const nodePorts: Iptables[] = [];
+  const refused: Iptables[] = [];
+  const refusedExternal: Iptables[] = [];
+  const firewall: Iptables[] = [];
   for (const port of state.services) {
     renderClusterIp(port, services, refused);
     renderExternal(port, services, nodePorts, refusedExternal, firewall);
   }
-  const notLocalhost = options.ipv6 ? ' ! -d ::1/128' : options.localhostNodePorts ? '' : ' ! -d 127.0.0.0/8';
+  for (const { service, port } of state.healthChecks ?? []) {
+    const note = comment(`${service} health check node port`);
+    refusedExternal.push(ipt`${note} -m addrtype --dst-type LOCAL ${match('TCP', port)} -j ACCEPT`);
+  }
+  const notLocalhost = options.ipv6
+    ? ipt` ! -d ::1/128`
+    : options.localhostNodePorts
+      ? NOTHING
+      : ipt` ! -d 127.0.0.0/8`;
   services.push(
-    `${comment('kubernetes service nodeports; NOTE: this must be the last rule in this chain')} ` +
-      `-m addrtype --dst-type LOCAL${notLocalhost} -j KUBE-NODEPORTS`,
+    ipt`${comment('kubernetes service nodeports; NOTE: this must be the last rule in this chain')} -m addrtype --dst-type LOCAL${notLocalhost} -j KUBE-NODEPORTS`,
   );
   const nat = new Map([
     ['KUBE-SERVICES', services],
     ['KUBE-NODEPORTS', nodePorts],
     ['KUBE-HOSTPORTS', state.hostPorts.flatMap((port) => hostPortRules(port, options))],
-    ['KUBE-MARK-MASQ', [`-j MARK --or-mark ${mark}`]],
+    ['KUBE-MARK-MASQ', [ipt`-j MARK --or-mark ${mark}`]],
     [
       'KUBE-POSTROUTING',
       [
-        `-m mark ! --mark ${mark}/${mark} -j RETURN`,
-        `-j MARK --xor-mark ${mark}`,
-        `${comment('kubernetes service traffic requiring SNAT')} -j MASQUERADE --random-fully`,
+        ipt`-m mark ! --mark ${mark}/${mark} -j RETURN`,
+        ipt`-j MARK --xor-mark ${mark}`,
+        ipt`${comment('kubernetes service traffic requiring SNAT')} -j MASQUERADE --random-fully`,
       ],
     ],
   ]);
@@ -271,8 +280,7 @@ function renderCommon(state: ProxyState, options: RenderOptions): Common {
       options.localhostNodePorts && !options.ipv6
         ? [
             // With route_localnet on, neighbours could otherwise reach what listens on loopback only (CVE-2020-8558).
-            `${comment('block incoming localnet connections')} ! -s 127.0.0.0/8 -d 127.0.0.0/8 ` +
-              '-m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DROP',
+            ipt`${comment('block incoming localnet connections')} ! -s 127.0.0.0/8 -d 127.0.0.0/8 -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DROP`,
           ]
         : [],
     ],
@@ -280,44 +288,44 @@ function renderCommon(state: ProxyState, options: RenderOptions): Common {
   return { nat, filter };
 }
 
-function forwardRules(mark: string): string[] {
+function forwardRules(mark: Iptables): Iptables[] {
   return [
-    '-m conntrack --ctstate INVALID -j DROP',
-    `${comment('kubernetes forwarding rules')} -m mark --mark ${mark}/${mark} -j ACCEPT`,
-    `${comment('kubernetes forwarding conntrack rule')} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`,
-    `${comment('skein host ports')} -m conntrack --ctstate DNAT -j ACCEPT`,
+    ipt`-m conntrack --ctstate INVALID -j DROP`,
+    ipt`${comment('kubernetes forwarding rules')} -m mark --mark ${mark}/${mark} -j ACCEPT`,
+    ipt`${comment('kubernetes forwarding conntrack rule')} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`,
+    ipt`${comment('skein host ports')} -m conntrack --ctstate DNAT -j ACCEPT`,
   ];
 }
 
 /** Of "unreachable" messages the kernel soon sends each client only one a second, and others wait for a retry; resets are not limited. */
 const refusal = ({ protocol }: ServicePortState) =>
-  protocol === 'TCP' ? '-j REJECT --reject-with tcp-reset' : '-j REJECT';
+  protocol === 'TCP' ? ipt`-j REJECT --reject-with tcp-reset` : ipt`-j REJECT`;
 
-function renderClusterIp(port: ServicePortState, services: string[], refused: string[]): void {
+function renderClusterIp(port: ServicePortState, services: Iptables[], refused: Iptables[]): void {
   const chain = names(port);
   const usable = port.internalLocal ? port.local : port.cluster;
   if (usable.length > 0) {
     const target = port.internalLocal ? chain.local : chain.service;
-    services.push(`${clusterIpComment(port)} ${destination(port, port.clusterIp)} -j ${target}`);
+    services.push(ipt`${clusterIpComment(port)} ${destination(port, port.clusterIp)} -j ${target}`);
     return;
   }
   // Nobody at all: refuse. Endpoints, but none here under policy Local: drop, so that clients try again.
   const [text, verdict] = port.anyEndpoint
-    ? ['has no local endpoints', '-j DROP']
+    ? ['has no local endpoints', ipt`-j DROP`]
     : ['has no endpoints', refusal(port)];
-  refused.push(`${comment(`${port.name} ${text}`)} ${destination(port, port.clusterIp)} ${verdict}`);
+  refused.push(ipt`${comment(`${port.name} ${text}`)} ${destination(port, port.clusterIp)} ${verdict}`);
 }
 
 function renderExternal(
   port: ServicePortState,
-  services: string[],
-  nodePorts: string[],
-  refused: string[],
-  firewall: string[],
+  services: Iptables[],
+  nodePorts: Iptables[],
+  refused: Iptables[],
+  firewall: Iptables[],
 ): void {
   const chain = names(port);
   const dropped = port.externalLocal && port.anyEndpoint && port.local.length === 0;
-  const [text, verdict] = dropped ? ['has no local endpoints', '-j DROP'] : ['has no endpoints', refusal(port)];
+  const [text, verdict] = dropped ? ['has no local endpoints', ipt`-j DROP`] : ['has no endpoints', refusal(port)];
   for (const [ips, label, guarded] of [
     [port.externalIps, 'external IP', false],
     [port.loadBalancerIps, 'loadbalancer IP', port.sourceRanges.length > 0],
@@ -325,35 +333,35 @@ function renderExternal(
     for (const ip of ips) {
       const to = destination(port, ip);
       if (port.anyEndpoint) {
-        services.push(`${comment(`${port.name} ${label}`)} ${to} -j ${guarded ? chain.firewall : chain.external}`);
+        services.push(ipt`${comment(`${port.name} ${label}`)} ${to} -j ${guarded ? chain.firewall : chain.external}`);
         if (guarded)
-          firewall.push(`${comment(`${port.name} traffic not accepted by ${chain.firewall}`)} ${to} -j DROP`);
+          firewall.push(ipt`${comment(`${port.name} traffic not accepted by ${chain.firewall}`)} ${to} -j DROP`);
       }
-      if (!port.anyEndpoint || dropped) refused.push(`${comment(`${port.name} ${text}`)} ${to} ${verdict}`);
+      if (!port.anyEndpoint || dropped) refused.push(ipt`${comment(`${port.name} ${text}`)} ${to} ${verdict}`);
     }
   }
   if (port.nodePort === 0) return;
   const at = match(port.protocol, port.nodePort);
-  if (port.anyEndpoint) nodePorts.push(`${comment(port.name)} ${at} -j ${chain.external}`);
+  if (port.anyEndpoint) nodePorts.push(ipt`${comment(port.name)} ${at} -j ${chain.external}`);
   if (!port.anyEndpoint || dropped) {
-    refused.push(`${comment(`${port.name} ${text}`)} -m addrtype --dst-type LOCAL ${at} ${verdict}`);
+    refused.push(ipt`${comment(`${port.name} ${text}`)} -m addrtype --dst-type LOCAL ${at} ${verdict}`);
   }
 }
 
 /** As the `portmap` CNI plugin: DNAT, and masquerade for the pod itself and for this node's loopback. */
-function hostPortRules(port: HostPortState, options: RenderOptions): string[] {
+function hostPortRules(port: HostPortState, options: RenderOptions): Iptables[] {
   const note = comment(`${port.pod} hostport ${port.hostPort}`);
-  const to = `${match(port.protocol, port.hostPort)}${port.hostIp ? ` -d ${host(port.hostIp)}` : ''}`;
+  const to = ipt`${match(port.protocol, port.hostPort)}${port.hostIp ? ipt` -d ${hostNetwork(port.hostIp)}` : NOTHING}`;
   return [
-    `${note} ${to} -s ${host(port.podIp)} -j KUBE-MARK-MASQ`,
-    ...(options.localhostNodePorts && !options.ipv6 ? [`${note} ${to} -s 127.0.0.1/32 -j KUBE-MARK-MASQ`] : []),
-    `${note} ${to} -j DNAT --to-destination ${socket(port.podIp, port.containerPort)}`,
+    ipt`${note} ${to} -s ${hostNetwork(port.podIp)} -j KUBE-MARK-MASQ`,
+    ...(options.localhostNodePorts && !options.ipv6 ? [ipt`${note} ${to} -s 127.0.0.1/32 -j KUBE-MARK-MASQ`] : []),
+    ipt`${note} ${to} -j DNAT --to-destination ${socket(port.podIp, port.containerPort)}`,
   ];
 }
 
 function write(
   table: string,
-  chains: Iterable<readonly [string, readonly string[]]>,
+  chains: Iterable<readonly [string, readonly Iptables[]]>,
   removed: Iterable<string>,
 ): string {
   const declared: string[] = [];
@@ -380,6 +388,23 @@ export function fullTransaction(rules: Rules, stale: Iterable<string> = []): str
   return write('filter', rules.filter, []) + write('nat', nat, stale);
 }
 
+const TRIAL = 'KUBE-TRIAL';
+
+/** The rules of a state in one chain per table that nothing jumps to: the kernel judges them, and no packet meets them. */
+export function trialTransaction(state: ProxyState, options: RenderOptions): string {
+  const { blocks, nat, filter } = renderRules(state, options);
+  const together = (chains: readonly Block[]) =>
+    chains
+      .flatMap((block) => [...block.values()].flat())
+      .map((line) => line.replace(/-j KUBE-[\w-]+$/, '-j RETURN') as Iptables);
+  return (
+    write('filter', [[TRIAL, together([filter])]], []) +
+    write('nat', [[TRIAL, together([nat, ...blocks.values()])]], [])
+  );
+}
+
+export const END_OF_TRIAL = write('filter', [], [TRIAL]) + write('nat', [], [TRIAL]);
+
 const same = (a: readonly string[] | undefined, b: readonly string[]) =>
   a !== undefined && a.length === b.length && a.every((line, i) => line === b[i]);
 
@@ -391,7 +416,7 @@ const same = (a: readonly string[] | undefined, b: readonly string[]) =>
  * would try again after a second.
  */
 export function partialTransaction(before: Rules, after: Rules): string {
-  const nat: [string, readonly string[]][] = [];
+  const nat: [string, readonly Iptables[]][] = [];
   const removed: string[] = [];
   for (const [chain, lines] of after.nat) if (!same(before.nat.get(chain), lines)) nat.push([chain, lines]);
   for (const [key, block] of after.blocks) {
@@ -400,7 +425,9 @@ export function partialTransaction(before: Rules, after: Rules): string {
     for (const [chain, lines] of block) if (!same(old?.get(chain), lines)) nat.push([chain, lines]);
     for (const chain of old?.keys() ?? []) if (!block.has(chain)) removed.push(chain);
   }
-  for (const [key, block] of before.blocks) if (!after.blocks.has(key)) removed.push(...block.keys());
+  for (const [key, block] of before.blocks) {
+    if (!after.blocks.has(key)) for (const chain of block.keys()) removed.push(chain);
+  }
   const filter = [...after.filter].filter(([chain, lines]) => !same(before.filter.get(chain), lines));
   const both = filter.flatMap(([chain, lines]) => {
     const old = before.filter.get(chain) ?? [];

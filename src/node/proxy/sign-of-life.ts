@@ -8,6 +8,7 @@ import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import type { Command } from '../../host/command.js';
+import { ipt } from '../../host/network-languages.js';
 
 /** Who manages the EndpointSlices of Services that agents answer for. */
 export const SERVED_BY_AGENTS = 'node-dns.skein.dev';
@@ -17,7 +18,7 @@ const RENEWED_EVERY_MS = 1_000;
 const VALID_SECONDS = 3;
 
 /** Matches packets to an address for which this node's agent said so lately. */
-export const WHILE_ANSWERED = `-m recent --name ${LIST} --rcheck --seconds ${VALID_SECONDS} --rdest`;
+export const WHILE_ANSWERED = ipt`-m recent --name ${ipt.identifier(LIST)} --rcheck --seconds ${VALID_SECONDS} --rdest`;
 
 export class SignOfLife {
   private cancel: (() => void) | undefined;

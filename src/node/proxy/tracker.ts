@@ -7,11 +7,16 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { keyOf } from '../../api/object.js';
 import type { Lister } from '../../client/informer.js';
+import type { Problem } from '../../client/problem-reporter.js';
+import type { IpFamily } from '../../base/ip-address.js';
+import { NO_RESERVATIONS, portName, settleClaims, type Reservations } from './claims.js';
 import {
   atOwnAddress,
+  healthCheckOf,
   hostPorts,
   servicePorts,
-  type Family,
+  type HealthCheck,
+  type HostPortState,
   type Place,
   type ProxyState,
   type ServicePortState,
@@ -33,14 +38,28 @@ export interface TrackerSources {
   readonly pods: Lister<Pod>;
 }
 
+interface Tracked {
+  readonly service: Service;
+  /** Sorts older Services first. */
+  readonly age: string;
+  readonly ports: readonly ServicePortState[];
+  readonly healthCheck: HealthCheck | undefined;
+  /** The first value that was left out. */
+  readonly problem: string | undefined;
+}
+
+export interface TrackedState extends Required<ProxyState> {
+  readonly problems: readonly Problem[];
+}
+
 export class StateTracker {
-  private readonly ports = new Map<string, readonly ServicePortState[]>();
+  private readonly tracked = new Map<string, Tracked>();
   private readonly dirty = new Set<string>();
 
   constructor(
     private readonly sources: TrackerSources,
     private readonly nodeName: string,
-    private readonly family: Family = 'IPv4',
+    private readonly family: IpFamily = 'IPv4',
     /** Where this machine is; mark all when it changes. */
     private readonly place?: Place,
   ) {}
@@ -52,37 +71,60 @@ export class StateTracker {
 
   markAll(): void {
     for (const service of this.sources.services.list()) this.dirty.add(keyOf(service));
-    for (const key of this.ports.keys()) this.dirty.add(key);
+    for (const key of this.tracked.keys()) this.dirty.add(key);
   }
 
-  build(): ProxyState {
+  build(reserved: Reservations = NO_RESERVATIONS): TrackedState {
     for (const key of this.dirty) this.recompute(key);
     this.dirty.clear();
-    const services = [...this.ports.keys()].sort().flatMap((key) => [...(this.ports.get(key) ?? [])]);
+    const all = [...this.tracked.values()].sort((a, b) => (a.age < b.age ? -1 : 1));
+    const problems: Problem[] = all.flatMap(({ service, problem }) =>
+      problem === undefined ? [] : [{ object: service, reason: 'InvalidService', message: problem }],
+    );
+    const ofPods = this.hostPorts(reserved, problems);
+    const services = settleClaims(
+      all.flatMap(({ ports }) => ports),
+      ofPods,
+      reserved,
+      (key, message) => {
+        const object = this.tracked.get(key)?.service;
+        if (object) problems.push({ object, reason: 'AddressConflict', message });
+      },
+    );
+    return { services, hostPorts: ofPods, healthChecks: all.flatMap(({ healthCheck }) => healthCheck ?? []), problems };
+  }
+
+  private hostPorts({ machinePorts }: Reservations, problems: Problem[]): HostPortState[] {
     const pods = this.sources.pods.list().filter((pod) => pod.spec?.nodeName === this.nodeName);
-    const ports = pods.flatMap((pod) => [...hostPorts(pod, this.family)]);
-    ports.sort((a, b) => a.hostPort - b.hostPort || (a.pod < b.pod ? -1 : 1));
-    return { services, hostPorts: ports };
+    const ports = pods.flatMap((pod) => {
+      const report = (message: string) => void problems.push({ object: pod, reason: 'InvalidHostPort', message });
+      return hostPorts(pod, this.family, report).filter(({ hostPort, protocol }) => {
+        const name = portName(hostPort, protocol);
+        if (machinePorts.has(name)) report(`the host port ${name} is not served: the port is reserved on nodes`);
+        return !machinePorts.has(name);
+      });
+    });
+    return ports.sort((a, b) => a.hostPort - b.hostPort || (a.pod < b.pod ? -1 : 1));
   }
 
   private recompute(key: string): void {
     const slash = key.indexOf('/');
     const service = this.sources.services.get(key.slice(0, slash), key.slice(slash + 1));
     if (!service) {
-      this.ports.delete(key);
+      this.tracked.delete(key);
       return;
     }
-    const before = this.ports.get(key) ?? [];
+    const { place, nodeName, family } = this;
+    const before = this.tracked.get(key)?.ports ?? [];
     const slices = this.sources.slices.byIndex(BY_SERVICE, key);
-    const ports = servicePorts(service, slices, this.nodeName, this.family);
-    const { place } = this;
-    const now = place === undefined ? ports : ports.map((port) => atOwnAddress(port, place));
-    this.ports.set(
-      key,
-      now.map((port, i) => {
-        const old = before[i];
-        return old && isDeepStrictEqual(old, port) ? old : port;
-      }),
-    );
+    let problem: string | undefined;
+    const ports = servicePorts(service, slices, nodeName, family, (message) => (problem ??= message)).map((made, i) => {
+      const port = place === undefined ? made : atOwnAddress(made, place);
+      const old = before[i];
+      return old && isDeepStrictEqual(old, port) ? old : port;
+    });
+    const healthCheck = ports.length > 0 ? healthCheckOf(service, slices, nodeName, family) : undefined;
+    const age = `${service.metadata.creationTimestamp ?? ''} ${key}`;
+    this.tracked.set(key, { service, age, ports, healthCheck, problem });
   }
 }

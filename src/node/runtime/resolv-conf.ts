@@ -4,6 +4,7 @@
  */
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { resolvConf } from '../../base/resolver-files.js';
 import type { SandboxConfig } from './runtime.js';
 
 const SUFFIX = '.resolv.conf';
@@ -39,13 +40,4 @@ export class ResolvConfFiles {
       if (name.endsWith(SUFFIX) && !used.has(path)) await rm(path, { force: true });
     }
   }
-}
-
-/** The text of a sandbox's `/etc/resolv.conf` (resolv.conf(5)); empty when nothing is asked for. */
-export function resolvConf(dns: SandboxConfig['dns']): string {
-  const lines: string[] = [];
-  if (dns.searches.length > 0) lines.push(`search ${dns.searches.join(' ')}`);
-  for (const server of dns.servers) lines.push(`nameserver ${server}`);
-  if (dns.options.length > 0) lines.push(`options ${dns.options.join(' ')}`);
-  return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }

@@ -9,6 +9,7 @@
 import type { Command } from '../../../host/command.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { requireAddress, type IpAddress } from '../../../base/ip-address.js';
 import type { EndpointState, ProxyState, ServicePortState } from '../model.js';
 import type { Proxier } from '../proxier.js';
 import { Balancer } from './balancer.js';
@@ -27,10 +28,12 @@ export interface UserspaceProxierOptions {
   readonly udpIdleMs: number;
 }
 
+const ANY_ADDRESS = requireAddress('0.0.0.0');
+
 interface Entry {
   port: ServicePortState;
   readonly external: boolean;
-  readonly address: string;
+  readonly address: IpAddress;
   readonly listenPort: number;
 }
 
@@ -43,7 +46,7 @@ interface Opened {
 
 export class UserspaceProxier implements Proxier {
   private readonly opened = new Map<string, Opened>();
-  private readonly addresses = new Set<string>();
+  private readonly addresses = new Set<IpAddress>();
   private connections = 0;
   private readonly complaints = new Set<string>();
 
@@ -115,7 +118,7 @@ export class UserspaceProxier implements Proxier {
   /** What cannot be added (no right to) shows when listening fails. */
   private async syncAddresses(wanted: ReadonlyMap<string, Entry>, full: boolean): Promise<void> {
     const needed = new Set([...wanted.values()].map(({ address }) => address));
-    needed.delete('0.0.0.0');
+    needed.delete(ANY_ADDRESS);
     for (const address of this.addresses) {
       if (needed.has(address)) continue;
       this.addresses.delete(address);
@@ -127,7 +130,7 @@ export class UserspaceProxier implements Proxier {
     }
   }
 
-  private async ip(action: 'replace' | 'del', address: string): Promise<boolean> {
+  private async ip(action: 'replace' | 'del', address: IpAddress): Promise<boolean> {
     try {
       const { code } = await this.deps.command.run('ip', ['addr', action, `${address}/32`, 'dev', 'lo']);
       return code === 0;
@@ -141,12 +144,12 @@ function entries(state: ProxyState): ReadonlyMap<string, Entry> {
   const wanted = new Map<string, Entry>();
   for (const port of state.services) {
     if (port.protocol === 'SCTP') continue;
-    const add = (address: string, listenPort: number, external: boolean) => {
+    const add = (address: IpAddress, listenPort: number, external: boolean) => {
       wanted.set(`${port.protocol} ${address}:${listenPort}`, { port, external, address, listenPort });
     };
     add(port.clusterIp, port.port, false);
     for (const ip of [...port.externalIps, ...port.loadBalancerIps]) add(ip, port.port, true);
-    if (port.nodePort > 0) add('0.0.0.0', port.nodePort, true);
+    if (port.nodePort > 0) add(ANY_ADDRESS, port.nodePort, true);
   }
   return wanted;
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { requireAddress, requireNetwork } from '../../../../src/base/ip-address.js';
 import { macOf, type NetworkSettings, type Observed, type ObservedIpv6 } from '../../../../src/node/network/model.js';
 import { planNetwork } from '../../../../src/node/network/plan.js';
 
@@ -37,13 +38,18 @@ const self = {
   podCIDR: '10.244.1.0/24',
   ipv6: { prefix: 'fd00::/48', podCIDR: 'fd00:0:0:1::/64' },
 };
-const near = { name: 'n2', address: '192.0.2.2', podCIDR: '10.244.2.0/24', podCIDR6: 'fd00:0:0:2::/64' };
-const old = { name: 'n3', address: '192.0.2.3', podCIDR: '10.244.3.0/24' };
+const near = {
+  name: 'n2',
+  address: requireAddress('192.0.2.2'),
+  podCIDR: requireNetwork('10.244.2.0/24'),
+  podCIDR6: requireNetwork('fd00:0:0:2::/64'),
+};
+const old = { name: 'n3', address: requireAddress('192.0.2.3'), podCIDR: requireNetwork('10.244.3.0/24') };
 
 describe('the plan of the pod network for IPv6', () => {
   it('goes through the tunnel also where IPv4 needs none', () => {
     const { ip, fdb, ipv6 } = planNetwork(settings, self, [near, old], empty);
-    assert.ok(ip.includes('route replace 10.244.2.0/24 via 192.0.2.2 proto 83'));
+    assert.ok(ip.some((line) => line === 'route replace 10.244.2.0/24 via 192.0.2.2 proto 83'));
     assert.deepEqual(fdb, [`fdb replace ${macOf(near.address)} dev skein.vxlan dst 192.0.2.2 self permanent`]);
     assert.equal(
       ipv6?.ip.join('\n'),
@@ -90,7 +96,7 @@ route replace fd00:0:0:2::/64 via fd00:0:0:2::1 dev skein.vxlan onlink proto 83`
   it('is empty when everything is as it must be, and takes away what belongs to nodes that are gone', () => {
     const { ip, fdb, ipv6 } = planNetwork(settings, self, [near], done);
     assert.deepEqual([ip, fdb, ipv6?.ip], [[], [], []]);
-    const alone = planNetwork(settings, self, [{ ...old, podCIDR6: 'fd00:0:0:3::/64' }], done);
+    const alone = planNetwork(settings, self, [{ ...old, podCIDR6: requireNetwork('fd00:0:0:3::/64') }], done);
     assert.deepEqual(alone.ipv6?.ip.slice(2), [
       'route del fd00:0:0:2::/64 proto 83',
       'neigh del fd00:0:0:2::1 dev skein.vxlan',

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { requireAddress, requireNetwork } from '../../../../src/base/ip-address.js';
 import { macOf, type NetworkSettings, type Observed } from '../../../../src/node/network/model.js';
+import { peerOf } from '../../../../src/node/network/peers.js';
 import { planNetwork, podMtu, sysctlKeys } from '../../../../src/node/network/plan.js';
 import { planIptablesRemoval } from '../../../../src/node/network/packet-filter.js';
 
@@ -22,14 +24,14 @@ const empty: Observed = {
   sysctls: new Map(),
 };
 const self = { address: '192.0.2.1', podCIDR: '10.244.1.0/24' };
-const near = { name: 'n2', address: '192.0.2.2', podCIDR: '10.244.2.0/24' };
-const far = { name: 'n3', address: '198.51.100.3', podCIDR: '10.244.3.0/24' };
+const near = { name: 'n2', address: requireAddress('192.0.2.2'), podCIDR: requireNetwork('10.244.2.0/24') };
+const far = { name: 'n3', address: requireAddress('198.51.100.3'), podCIDR: requireNetwork('10.244.3.0/24') };
 
 describe('the plan of the pod network', () => {
   it('routes directly to nodes on the same network and through VXLAN to others', () => {
     const { ip, fdb } = planNetwork(settings, self, [near, far], empty);
-    assert.ok(ip.includes('route replace 10.244.2.0/24 via 192.0.2.2 proto 83'));
-    assert.ok(ip.includes('route replace 10.244.3.0/24 via 10.244.3.0 dev skein.vxlan onlink proto 83'));
+    assert.ok(ip.some((line) => line === 'route replace 10.244.2.0/24 via 192.0.2.2 proto 83'));
+    assert.ok(ip.some((line) => line === 'route replace 10.244.3.0/24 via 10.244.3.0 dev skein.vxlan onlink proto 83'));
     assert.deepEqual(fdb, [`fdb replace ${macOf(far.address)} dev skein.vxlan dst ${far.address} self permanent`]);
   });
 
@@ -128,7 +130,15 @@ COMMIT
 
   it('is empty when everything is as it must be', () => {
     const plan = planNetwork(settings, self, [near, far], done);
-    assert.deepEqual(plan, { ip: [], fdb: [], iptables: '', sysctls: [], ipv6: undefined, unreachable: [] });
+    assert.deepEqual(plan, {
+      ip: [],
+      fdb: [],
+      iptables: '',
+      sysctls: [],
+      ipv6: undefined,
+      unreachable: [],
+      owners: new Map(),
+    });
   });
 
   it('takes the tunnel away with the last node behind it', () => {
@@ -138,7 +148,7 @@ COMMIT
   });
 
   it('follows a node to another address and network', () => {
-    const moved = { ...far, address: '198.51.100.9', podCIDR: '10.244.9.0/24' };
+    const moved = { ...far, address: requireAddress('198.51.100.9'), podCIDR: requireNetwork('10.244.9.0/24') };
     const plan = planNetwork(settings, self, [near, moved], done);
     assert.deepEqual(plan.ip, [
       'neigh replace 10.244.9.0 lladdr ee:53:c6:33:64:09 dev skein.vxlan nud permanent',
@@ -187,8 +197,15 @@ COMMIT
   });
 
   it('names nodes whose network makes no sense, and refuses such a one of its own', () => {
-    const { unreachable } = planNetwork(settings, self, [{ ...near, podCIDR: 'fd00::/64' }], empty);
-    assert.deepEqual(unreachable, [{ peer: 'n2', reason: "bad pod CIDR 'fd00::/64'" }]);
+    const refusal = (podCIDR: string, address: string = near.address) =>
+      peerOf(
+        { metadata: { name: 'n2' }, spec: { podCIDR }, status: { addresses: [{ type: 'InternalIP', address }] } },
+        { cluster: settings.clusterCidr, own: self.podCIDR },
+      );
+    assert.deepEqual(refusal(near.podCIDR), near);
+    assert.equal(refusal('fd00::/64'), 'its pod CIDR fd00::/64 is outside of 10.244.0.0/16');
+    assert.equal(refusal('10.244.0.0/23'), "its pod CIDR 10.244.0.0/23 overlaps this node's");
+    assert.equal(refusal(near.podCIDR, '192.0.2.02'), 'its address "192.0.2.02" is not a usable IPv4 address');
     assert.throws(() => planNetwork(settings, { ...self, podCIDR: '' }, [], empty), /is not an IPv4 network/);
   });
 

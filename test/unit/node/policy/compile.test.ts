@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { requireAddress } from '../../../../src/base/ip-address.js';
 import fc from 'fast-check';
 import type { Namespace, Pod } from '../../../../src/api/types/core-v1.js';
 import { PolicyCompiler } from '../../../../src/node/policy/compiler.js';
@@ -26,7 +27,7 @@ class View {
       policies,
       namespaces,
       pods: this.directory,
-      nodeAddresses: ['192.0.2.1', '192.0.2.2'],
+      nodeAddresses: ['192.0.2.1', '192.0.2.2'].map(requireAddress),
     });
   }
 }

@@ -1,13 +1,14 @@
 /** Reads a {@link PolicyTable} as the kernel would, for the first packet of a connection. */
 import ipaddr from 'ipaddr.js';
+import { requireAddress } from '../../../../src/base/ip-address.js';
 import { familyOf, type Allowance, type Peer, type PolicyTable } from '../../../../src/node/policy/table.js';
 import type { Packet } from './reference.js';
 
 export function passes(table: PolicyTable, packet: Packet): boolean {
   if (packet.from === packet.to) return true;
   return (
-    through(table, table.egress.get(packet.from), packet, packet.to) &&
-    through(table, table.ingress.get(packet.to), packet, packet.from)
+    through(table, table.egress.get(requireAddress(packet.from)), packet, packet.to) &&
+    through(table, table.ingress.get(requireAddress(packet.to)), packet, packet.from)
   );
 }
 

@@ -1,8 +1,16 @@
 import assert from 'node:assert/strict';
 import type { Pod, Service, ServiceSpec } from '../../../../src/api/types/core-v1.js';
 import type { Endpoint, EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
+import { requireAddress } from '../../../../src/base/ip-address.js';
 import { staleFlows } from '../../../../src/node/proxy/conntrack.js';
-import { atOwnAddress, hostPorts, isProxied, servicePorts, type ProxyState } from '../../../../src/node/proxy/model.js';
+import {
+  atOwnAddress,
+  healthCheckOf,
+  hostPorts,
+  isProxied,
+  servicePorts,
+  type ProxyState,
+} from '../../../../src/node/proxy/model.js';
 import { portsByKey } from '../../../../src/node/proxy/render.js';
 import { BY_SERVICE, StateTracker } from '../../../../src/node/proxy/tracker.js';
 import { endpoint, servicePort, stateOf } from './states.js';
@@ -40,6 +48,47 @@ describe('what a proxy makes of Services and EndpointSlices', () => {
     assert.equal(isProxied(service({ clusterIP: 'fd00::1' })), false);
     assert.equal(isProxied(service({ clusterIP: 'fd00::1', clusterIPs: ['fd00::1', '10.96.0.3'] })), true);
     assert.equal(isProxied(service({}, { labels: { 'service.kubernetes.io/service-proxy-name': 'x' } })), false);
+  });
+
+  it('leaves out Services and slices with the headless label', () => {
+    const labels = { 'service.kubernetes.io/headless': '' };
+    assert.equal(isProxied(service({}, { labels })), false);
+    assert.deepEqual(only(service(), [slice([at('10.244.0.2')], { metadata: { labels } })], 'n1').cluster, []);
+  });
+
+  it('leaves out endpoints on loopback and link-local addresses, but for pods of the process runtime', () => {
+    const endpoints = ['127.0.0.1', '169.254.0.1', '0.0.0.0', '10.244.0.02', '127.64.0.2'].map((ip) => at(ip));
+    assert.deepEqual(ips(only(service(), [slice(endpoints)], 'n1').cluster), ['127.64.0.2']);
+  });
+
+  it('leaves out a Service that would need more than 100,000 rules', () => {
+    const ports = Array.from({ length: 1000 }, (_, i) => ({ name: `p${i}`, port: i + 1 }));
+    const served = (length: number) =>
+      servicePorts(service({ ports, externalIPs: Array.from({ length }, (_, i) => `192.0.2.${i}`) }), [], 'n1').length;
+    assert.deepEqual([served(99), served(100)], [1000, 0]);
+  });
+
+  it('takes source ranges from the annotation when the field has none', () => {
+    const annotations = { 'service.beta.kubernetes.io/load-balancer-source-ranges': '192.0.2.7/24, 10.0.0.0/8' };
+    assert.deepEqual(only(service({ type: 'LoadBalancer' }, { annotations }), [], 'n1').sourceRanges, [
+      '192.0.2.0/24',
+      '10.0.0.0/8',
+    ]);
+  });
+
+  it('counts the ready endpoints of this node for the health check', () => {
+    const local = service({ type: 'LoadBalancer', externalTrafficPolicy: 'Local', healthCheckNodePort: 30100 });
+    const ending = { ready: false, serving: true, terminating: true };
+    const slices = [
+      slice([at('10.244.0.2'), at('10.244.0.3', ending), at('10.244.1.2', {}, 'n2')]),
+      slice([at('10.244.0.2')]),
+    ];
+    assert.deepEqual(healthCheckOf(local, slices, 'n1', 'IPv4'), {
+      service: 'default/web',
+      port: 30100,
+      localEndpoints: 1,
+    });
+    assert.equal(healthCheckOf(service(), slices, 'n1', 'IPv4'), undefined);
   });
 
   it('takes ready endpoints; without any, those that still serve while they end', () => {
@@ -254,7 +303,7 @@ describe('flows to forget', () => {
 
   it('are those to UDP endpoints that left, on every address of the Service', () => {
     assert.deepEqual(flows([udp(A, B)], [udp(B)]), ['-D -p udp --orig-dst 10.96.0.10 --dst-nat 10.244.0.2']);
-    const wide = { ...udp(A), nodePort: 30053, externalIps: ['198.51.100.7'] };
+    const wide = servicePort({ ...udp(A), nodePort: 30053, externalIps: ['198.51.100.7'] });
     assert.deepEqual(flows([wide], []), [
       '-D -p udp --orig-dst 10.96.0.10 --dst-nat 10.244.0.2',
       '-D -p udp --orig-dst 198.51.100.7 --dst-nat 10.244.0.2',
@@ -269,8 +318,11 @@ describe('flows to forget', () => {
 
   it('are those of a UDP host port whose pod is another one, or the first', () => {
     const served = (podIp?: string) => {
-      const port = { pod: 'a/dns', protocol: 'UDP' as const, hostIp: '', hostPort: 53, containerPort: 5353 };
-      return targets({ services: [], hostPorts: podIp === undefined ? [] : [{ ...port, podIp }] });
+      const port = { pod: 'a/dns', protocol: 'UDP' as const, hostIp: '' as const, hostPort: 53, containerPort: 5353 };
+      return targets({
+        services: [],
+        hostPorts: podIp === undefined ? [] : [{ ...port, podIp: requireAddress(podIp) }],
+      });
     };
     const calls = (...[before, after]: Parameters<typeof staleFlows>) =>
       staleFlows(before, after).map((args) => args.slice(3).join(' '));

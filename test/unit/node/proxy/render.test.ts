@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { ServicePortState } from '../../../../src/node/proxy/model.js';
 import { partialTransaction, render, renderRules, type RenderOptions } from '../../../../src/node/proxy/render.js';
+import { endpoint, servicePort, type Plain } from './states.js';
 
 const options: RenderOptions = {
   clusterCidr: '10.244.0.0/16',
@@ -9,26 +10,13 @@ const options: RenderOptions = {
   localhostNodePorts: true,
 };
 
-const port = (more: Partial<ServicePortState> = {}): ServicePortState => ({
-  name: 'default/web:http',
-  protocol: 'TCP',
-  clusterIp: '10.96.0.10',
-  port: 80,
-  nodePort: 0,
-  externalIps: [],
-  loadBalancerIps: [],
-  sourceRanges: [],
-  affinitySeconds: 0,
-  externalLocal: false,
-  internalLocal: false,
-  cluster: [
-    { ip: '10.244.1.2', port: 8080, local: true },
-    { ip: '10.244.2.2', port: 8080, local: false },
-  ],
-  local: [],
-  anyEndpoint: true,
-  ...more,
-});
+const port = (more: Partial<Plain<ServicePortState>> = {}): ServicePortState =>
+  servicePort({
+    cluster: [endpoint('10.244.1.2', 8080, true), endpoint('10.244.2.2', 8080)],
+    local: [],
+    anyEndpoint: true,
+    ...more,
+  });
 
 const state = (...services: ServicePortState[]) => ({ services, hostPorts: [] });
 const rule = (text: string, part: string) => text.split('\n').filter((line) => line.includes(part));

@@ -1,12 +1,21 @@
 /** Small makers of what proxiers are given. */
+import { requireAddress } from '../../../../src/base/ip-address.js';
 import type { EndpointState, ProxyState, ServicePortState } from '../../../../src/node/proxy/model.js';
 
-export function servicePort(more: Partial<ServicePortState> = {}): ServicePortState {
+/** With string literals for addresses. */
+export type Plain<T> = T extends { readonly parsed: string }
+  ? string
+  : T extends object
+    ? { readonly [K in keyof T]: Plain<T[K]> }
+    : T;
+
+export function servicePort(plain: Partial<Plain<ServicePortState>> = {}): ServicePortState {
+  const more = plain as Partial<ServicePortState>;
   const cluster = more.cluster ?? [];
   return {
     name: 'default/web:http',
     protocol: 'TCP',
-    clusterIp: '10.96.0.10',
+    clusterIp: requireAddress('10.96.0.10'),
     port: 80,
     nodePort: 0,
     externalIps: [],
@@ -22,5 +31,9 @@ export function servicePort(more: Partial<ServicePortState> = {}): ServicePortSt
   };
 }
 
-export const endpoint = (ip: string, port: number, local = false): EndpointState => ({ ip, port, local });
+export const endpoint = (ip: string, port: number, local = false): EndpointState => ({
+  ip: requireAddress(ip),
+  port,
+  local,
+});
 export const stateOf = (...services: ServicePortState[]): ProxyState => ({ services, hostPorts: [] });

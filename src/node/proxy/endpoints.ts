@@ -1,0 +1,91 @@
+/**
+ * The endpoints of a Service port, parsed from EndpointSlices. Pure. The choice is kube-proxy's (`CategorizeEndpoints`): ready endpoints
+ * first; when there are none, those that are serving while terminating.
+ */
+import {
+  inNetwork,
+  ipFamilyOf,
+  isPort,
+  parseAddress,
+  quoted,
+  requireNetwork,
+  specialRangeOf,
+  type IpAddress,
+  type IpFamily,
+} from '../../base/ip-address.js';
+import type { ServicePort } from '../../api/types/core-v1.js';
+import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+
+export interface EndpointState {
+  readonly ip: IpAddress;
+  readonly port: number;
+  /** On this node. */
+  readonly local: boolean;
+}
+
+export interface Candidate extends EndpointState {
+  readonly ready: boolean;
+  readonly servingTerminating: boolean;
+}
+
+/** Takes a sentence about a value that was left out. */
+export type Report = (message: string) => void;
+
+const PROCESS_PODS = requireNetwork('127.64.0.0/10');
+
+/** Loopback leads to the node itself; only pods of the `process` runtime live there. */
+export const isNodeLoopback = (ip: IpAddress): boolean =>
+  specialRangeOf(ip) === 'loopback' && !inNetwork(ip, PROCESS_PODS);
+
+const portKey = ({ name, protocol }: { readonly name?: string; readonly protocol?: string }) =>
+  `${protocol ?? 'TCP'} ${name ?? ''}`;
+
+/** API objects are frozen and shared, so each slice's ports are indexed once. */
+const portIndexes = new WeakMap<EndpointSlice, ReadonlyMap<string, number | undefined>>();
+
+function targetPort(slice: EndpointSlice, port: ServicePort): number | undefined {
+  let index = portIndexes.get(slice);
+  if (!index)
+    portIndexes.set(slice, (index = new Map(slice.ports?.toReversed().map((one) => [portKey(one), one.port]))));
+  return index.get(portKey(port));
+}
+
+/** In the order of their addresses. Link-local, multicast and unspecified addresses are left out. */
+export function candidatesOf(
+  port: ServicePort,
+  slices: readonly EndpointSlice[],
+  nodeName: string,
+  family: IpFamily,
+  report?: Report,
+): Candidate[] {
+  const found = new Map<string, Candidate>();
+  for (const slice of slices) {
+    const target = slice.addressType === family ? targetPort(slice, port) : undefined;
+    if (!target) continue;
+    if (!isPort(target)) {
+      report?.(`the endpoint port ${quoted(target)} is invalid and is ignored`);
+      continue;
+    }
+    for (const endpoint of slice.endpoints ?? []) {
+      const text = endpoint.addresses?.[0];
+      const ip = parseAddress(text);
+      if (!ip || ipFamilyOf(ip) !== family || (specialRangeOf(ip) ?? 'loopback') !== 'loopback') {
+        report?.(`the endpoint ${quoted(text)} is not a usable ${family} address and is ignored`);
+        continue;
+      }
+      const { ready = true, serving = true, terminating = false } = endpoint.conditions ?? {};
+      const local = endpoint.nodeName === nodeName;
+      // While an endpoint moves between slices it is in both: the usable one counts.
+      const key = `${ip}:${target}`;
+      if (!found.get(key)?.ready)
+        found.set(key, { ip, port: target, local, ready, servingTerminating: serving && terminating });
+    }
+  }
+  return [...found.values()].sort((a, b) => (a.ip === b.ip ? a.port - b.port : a.ip < b.ip ? -1 : 1));
+}
+
+export function choose(candidates: readonly Candidate[]): EndpointState[] {
+  const ready = candidates.filter((candidate) => candidate.ready);
+  const chosen = ready.length > 0 ? ready : candidates.filter((candidate) => candidate.servingTerminating);
+  return chosen.map(({ ip, port, local }) => ({ ip, port, local }));
+}
