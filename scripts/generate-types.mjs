@@ -1,7 +1,8 @@
 // Writes src/api/types/*.ts, the TypeScript shapes of the built-in kinds, from src/api/data/schemas.json.gz.
-// Run by hand after the data changes: node scripts/generate-types.mjs && npm run format
+// Run by hand after the data changes: npx tsx scripts/generate-types.mjs && npm run format
 import { readFileSync, writeFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
+import { EXACT_FIELDS } from '../src/api/int64.js';
 
 const root = new URL('..', import.meta.url);
 const raw = JSON.parse(gunzipSync(readFileSync(new URL('src/api/data/schemas.json.gz', root))));
@@ -74,7 +75,8 @@ for (const [key, schema] of Object.entries(schemas)) {
     // Stored objects always carry their metadata.
     const must = required.has(field) || (isKind && field === 'metadata');
     const quoted = /^[\w]+$/.test(field) ? field : `'${field}'`;
-    return `  ${quoted}${must ? '' : '?'}: ${typeOf(property, file)};`;
+    const exact = property.format === 'int64' && EXACT_FIELDS.has(field) ? ' | bigint' : '';
+    return `  ${quoted}${must ? '' : '?'}: ${typeOf(property, file)}${exact};`;
   });
   body.push(`export interface ${name} {\n${lines.join('\n')}\n}`);
 }

@@ -88,7 +88,7 @@ export function createMesh(
     transport.addAddresses({ ...(id === undefined ? {} : { id: id as PeerId }), addresses });
   }
   const membership = new Membership(base, transport);
-  membership.setAttributes({ ...own, address: address.current });
+  membership.setAttributes({ ...own, address: address.current, exactIntegers: true });
   const describe = (change: Partial<PeerAttributes>) => {
     const present = membership.members().find(({ id }) => id === transport.self.id)?.attributes;
     membership.setAttributes({ ...present, ...change });

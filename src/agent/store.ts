@@ -1,4 +1,5 @@
 /** The replica of this peer, with the API's write pipeline as what its sequencer executes. */
+import { olderPeersExecutor } from '../cluster/older-peers.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { createWritePipeline, type WritePipeline } from '../control/apiserver/pipeline.js';
 import { DEFAULT_ADMISSION } from '../security/admission/default-plugins.js';
@@ -43,6 +44,7 @@ export function createStore(
       tolerations: { notReadySeconds: config.tolerationSeconds, unreachableSeconds: config.tolerationSeconds },
     },
   );
+  const executor = olderPeersExecutor(writes.executor, membership, registry);
   const outOfReach = deadNodes(membership);
   const kinds = createKindPolicies(registry);
   const handicap = () => {
@@ -59,7 +61,7 @@ export function createStore(
       policies: kinds,
       executor: tracedExecutor(
         fencedExecutor(
-          majorityExecutor(warningExecutor(writes.executor, outOfReach, handicap), {
+          majorityExecutor(warningExecutor(executor, outOfReach, handicap), {
             policies: kinds,
             metrics: base.metrics,
             standing: () => replica.standing,

@@ -2,6 +2,7 @@
  * Parses request bodies: JSON and YAML with duplicate keys found (JSON.parse hides them), and protobuf. Limits on size
  * and depth hold before anything walks the value. Every failure is a 400 (or a 413 past the size limit).
  */
+import { jsonInteger, parseJson } from '../base/json.js';
 import { decodeText } from '../base/text.js';
 import { badRequest, tooLarge, unsupportedMediaType } from './errors.js';
 import { decodeProtobufBody } from './protobuf/decode.js';
@@ -22,8 +23,6 @@ export interface ParsedBody {
   readonly duplicates: readonly string[];
   /** The document, where it is JSON. */
   readonly json?: string;
-  /** An integer that a JavaScript number cannot hold, as it was written; the first of them. */
-  readonly inexact?: string;
 }
 
 function textOf(bytes: Uint8Array, limits: BodyLimits): string {
@@ -126,22 +125,6 @@ function duplicatesIn(json: string, maxDepth: number): string[] {
   return [...found];
 }
 
-/** So many digits are needed for an integer that a JavaScript number cannot hold. */
-const LONG_NUMBER = /\d{16}/;
-const isInexact = (integer: string) =>
-  !Number.isFinite(Number(integer)) ||
-  (BigInt(integer) !== BigInt(Number(integer)) && integer !== String(Number(integer)));
-
-/** Reads **valid** JSON for an integer that would be changed. */
-function inexactIn(json: string): { inexact?: string } {
-  if (!LONG_NUMBER.test(json)) return {};
-  // Texts are skipped as a whole; what is left of long digits are numbers.
-  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g)) {
-    if (/^-?\d{16,}$/.test(token) && isInexact(token)) return { inexact: token };
-  }
-  return {};
-}
-
 const UNKNOWN_FIELD = /^unknown field "(.*)"$/s;
 
 /**
@@ -172,11 +155,11 @@ export function parseJsonBody(body: Uint8Array | string, limits: BodyLimits = DE
   if (text.length > limits.maxBytes) throw tooLarge(limits.maxBytes);
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseJson(text);
   } catch (error) {
     throw badRequest(`couldn't get version/kind; json parse error: ${why(error)}`);
   }
-  return { value, duplicates: duplicatesIn(text, limits.maxDepth), json: text, ...inexactIn(text) };
+  return { value, duplicates: duplicatesIn(text, limits.maxDepth), json: text };
 }
 
 /** Parses a YAML body: its first document. */
@@ -191,12 +174,16 @@ export function parseYamlBody(body: Uint8Array | string, limits: BodyLimits = DE
       // It may be a mapping in braces.
     }
   }
-  let inexact: string | undefined;
-  const document = readYamlDocument(text, limits, (value, source) => {
-    if (/^-?\d{16,}$/.test(source) && isInexact(source)) inexact ??= source;
-    return value;
-  });
-  return { ...document, ...(inexact === undefined ? {} : { inexact }) };
+  return readYamlDocument(text, limits, exactYamlNumber);
+}
+
+/** YAML 1.1 has a sign, underscores, and binary, octal and hexadecimal integers. */
+function exactYamlNumber(value: number, source: string): number | bigint {
+  if (Number.isSafeInteger(value)) return value;
+  const digits = source.replace(/^[+-]|_/g, '');
+  if (!/^(?:[1-9]\d*|0[0-7]+|0x[\da-fA-F]+|0b[01]+)$/.test(digits)) return value;
+  const magnitude = BigInt(digits.replace(/^0(?=\d)/, '0o'));
+  return jsonInteger(value < 0 ? -magnitude : magnitude);
 }
 
 /** `application/json; charset=utf-8` -> `application/json`. */

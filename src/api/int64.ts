@@ -1,4 +1,17 @@
-/** 64-bit integers in texts, which a JavaScript number cannot hold beyond 2^53. */
+/** 64-bit integers, which a JavaScript number cannot hold beyond 2^53. */
+
+/**
+ * The int64 fields of built-in kinds that keep any value, and are typed `number | bigint`. The others stay numbers: validation limits
+ * them to 32 bits (user and group ids), or they are set by the server (`generation`) or are options of a request.
+ */
+export const EXACT_FIELDS: ReadonlySet<string> = new Set([
+  ...'activeDeadlineSeconds startingDeadlineSeconds terminationGracePeriodSeconds tolerationSeconds seconds'.split(' '),
+  ...'observedGeneration revision sizeBytes'.split(' '),
+  ...'maxItems maxLength maxProperties minItems minLength minProperties'.split(' '),
+]);
+
+export const isNumeric = (value: unknown): value is number | bigint =>
+  typeof value === 'number' || typeof value === 'bigint';
 
 /** As Go's `strconv.ParseInt(text, 10, 64)`; undefined for what is no such integer. */
 export function parseInt64(text: string | undefined): bigint | undefined {

@@ -3,8 +3,8 @@ import type { ObjectMeta } from './types/meta-v1.js';
 
 export type { LabelSelector, ObjectMeta, OwnerReference } from './types/meta-v1.js';
 
-/** A JSON value. */
-export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
+/** A JSON value. Integers that a number cannot hold are bigints: see `base/json.ts`. */
+export type Json = null | boolean | number | bigint | string | Json[] | { [key: string]: Json };
 
 /** An API object of any kind: what the store holds and what travels. Treat it as deeply frozen. */
 export interface KubeObject {

@@ -107,7 +107,7 @@ class Converter {
     const key = this.convert(node, depth);
     if (key === null) return '';
     if (typeof key === 'object') throw syntaxError('invalid map key: a key must be a scalar');
-    return `${key as string | number | boolean}`;
+    return `${key as string | number | bigint | boolean}`;
   }
 
   /** `<<`: keys of the mapping itself, and of earlier sources, take precedence. */

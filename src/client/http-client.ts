@@ -4,6 +4,7 @@
  * A watch outlives single connections: when the server ends it (every one ends some day) or the connection breaks, it
  * goes on behind the last revision seen; it throws only when that fails as well.
  */
+import { stringifyJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
 import { ApiError, type Status } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
@@ -216,7 +217,7 @@ export class HttpClient implements Client {
     body: unknown,
   ): Promise<unknown> {
     const path = pathOf(resource, namespace, name, subresource);
-    return this.connection.json<unknown>({ method: 'POST', path, body: JSON.stringify(body) });
+    return this.connection.json<unknown>({ method: 'POST', path, body: stringifyJson(body) });
   }
 
   private async write<T>(
@@ -226,7 +227,7 @@ export class HttpClient implements Client {
     { fieldManager }: WriteOptions,
     contentType = 'application/json',
   ): Promise<T> {
-    return this.connection.json<T>({ method, path, query: { fieldManager }, body: JSON.stringify(body), contentType });
+    return this.connection.json<T>({ method, path, query: { fieldManager }, body: stringifyJson(body), contentType });
   }
 }
 

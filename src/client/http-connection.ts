@@ -8,6 +8,7 @@ import { request as httpRequest, Agent as HttpAgent, type IncomingMessage, type 
 import { request as httpsRequest, Agent as HttpsAgent } from 'node:https';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { parseJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
 import { ApiError, timeout, type Status, type StatusReason } from '../api/errors.js';
 
@@ -147,7 +148,7 @@ export class HttpConnection {
   async json<T = unknown>(call: HttpCall): Promise<T> {
     const { body } = await this.request({ accept: 'application/json', ...call });
     try {
-      return JSON.parse(body.toString('utf8')) as T;
+      return parseJson(body.toString('utf8')) as T;
     } catch (cause) {
       throw new ApiError(502, '', `the answer of ${this.host} to ${call.path} is not JSON`, undefined, { cause });
     }

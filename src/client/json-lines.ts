@@ -1,4 +1,5 @@
 /** JSON values, one a line, from a stream of bytes: how a watch travels. A line longer than the bound ends it. */
+import { parseJson } from '../base/json.js';
 import { ApiError } from '../api/errors.js';
 
 /**
@@ -32,7 +33,7 @@ const tooLong = (limit: number) => new ApiError(502, '', `a line of the stream i
 
 function parse(line: string): unknown {
   try {
-    return JSON.parse(line);
+    return parseJson(line);
   } catch (cause) {
     throw new ApiError(502, '', 'a line of the stream is not JSON', undefined, { cause });
   }

@@ -2,6 +2,7 @@
  * Tells users when the cluster is in parts: a `Warning:` header on every write that another part could contradict, and
  * Events on objects whose values a merge overrode.
  */
+import { stringifyJson } from '../base/json.js';
 import { parseKey } from '../store/object-store.js';
 import type { ObjectReader, WriteExecutor, WriteReply } from '../store/object-store.js';
 import type { KubeObject } from '../api/object.js';
@@ -81,6 +82,6 @@ function conflictText({ path, kept, dropped }: Conflict, parts: MergeReport['par
 
 function valueText(value: unknown): string {
   if (value === undefined) return 'nothing';
-  const text = JSON.stringify(value);
+  const text = stringifyJson(value);
   return text.length <= SHOWN_CHARS ? text : `${text.slice(0, SHOWN_CHARS - 1)}…`;
 }

@@ -88,7 +88,8 @@ export function frameEnd(frame: Frame): Position {
 }
 
 const packr = new Packr({ useRecords: false, encodeUndefinedAsNil: false, variableMapSize: true });
-const unpackr = new Unpackr({ useRecords: false, int64AsType: 'number' });
+/** `auto`, which the library's types lack: a number up to 2^53, a bigint beyond, as in forwarded objects (`base/json.ts`). */
+const unpackr = new Unpackr({ useRecords: false, int64AsType: 'auto' as 'number' });
 
 /** Serialises plain data with format version and checksum. `format`: of the level that the cluster has; the first unless told. */
 export const seal = (data: unknown, format: number = FIRST_FORMAT): Uint8Array => sealInto(ownRoom, data, format);

@@ -5,6 +5,7 @@
  *
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */
+import { parseJson, stringifyJson } from '../base/json.js';
 import { lowMark } from '../base/oldest-first.js';
 import type { WorkSlices } from './work-slices.js';
 import type { KubeObject } from '../api/object.js';
@@ -294,8 +295,8 @@ const isAfter = (change: { readonly revision: Revision; readonly atMs: number },
   'revision' in moment ? change.revision > moment.revision : change.atMs > moment.atMs;
 
 /** Changes on disk and between peers. As JSON: their values are what clients sent. */
-export const encodeChanges = (changes: readonly ObjectChange[]): Uint8Array => sealInPassing(JSON.stringify(changes));
+export const encodeChanges = (changes: readonly ObjectChange[]): Uint8Array => sealInPassing(stringifyJson(changes));
 
 /** The inverse of {@link encodeChanges}; throws `UnreadableData`. */
 export const decodeChanges = (bytes: Uint8Array, known?: VersionRange): ObjectChange[] =>
-  JSON.parse(unseal(bytes, known) as string) as ObjectChange[];
+  parseJson(unseal(bytes, known) as string) as ObjectChange[];

@@ -2,6 +2,7 @@
  * The JSON text of frozen objects that were written a moment ago: it is needed for the log, then for the answer, then for the
  * disk, and making it is the most expensive part of a small write. A pure cache: without it everything is the same, but slower.
  */
+import { stringifyJson } from '../base/json.js';
 
 /** Texts kept, about what is on its way to the disk at any moment; the oldest goes first. */
 export const MAX_TEXTS = 2048;
@@ -29,4 +30,4 @@ export function rememberText(object: object, text: string): void {
 
 /** The JSON of an object. */
 export const jsonTextOf = (object: object): string =>
-  recent.get(object) ?? earlier.get(object) ?? JSON.stringify(object);
+  recent.get(object) ?? earlier.get(object) ?? stringifyJson(object);

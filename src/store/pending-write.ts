@@ -1,4 +1,5 @@
 /** Writes that wait to be appended to an object's document. One that came as text is read when it is needed: mostly it never is. */
+import { parseJson } from '../base/json.js';
 import type { KubeObject } from '../api/object.js';
 import { freezeObject } from './frozen-object.js';
 import { jsonTextOf } from './object-text.js';
@@ -18,7 +19,7 @@ export function writeFromText(stamp: Stamp, text: string): PendingWrite {
     stamp,
     get value() {
       if (unread !== undefined) {
-        read = freezeObject(JSON.parse(unread) as KubeObject);
+        read = freezeObject(parseJson(unread) as KubeObject);
         unread = undefined;
       }
       return read as KubeObject;

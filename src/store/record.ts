@@ -6,6 +6,7 @@
  * `pending`, without those that the next one overwrote, and are appended when a merge needs the document or more than
  * {@link MAX_PENDING} wait, which keeps the engine off the write path. Everything else is a stamped register per part.
  */
+import { parseJson } from '../base/json.js';
 import type { KubeObject } from '../api/object.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { Revision } from './object-store.js';
@@ -226,7 +227,7 @@ export function decodeRecord(bytes: Uint8Array, known?: VersionRange): ObjectRec
     document?: Uint8Array;
     pending: [Stamp, string?][];
   };
-  const value = raw.value === undefined ? undefined : freezeObject(JSON.parse(raw.value) as KubeObject);
+  const value = raw.value === undefined ? undefined : freezeObject(parseJson(raw.value) as KubeObject);
   const pending = raw.pending.map(([stamp, text]) =>
     text === undefined ? { stamp, value: value as KubeObject } : writeFromText(stamp, text),
   );

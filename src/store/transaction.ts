@@ -2,6 +2,7 @@
  * The sequencer's view while one request runs: the applied state, what is appended on top and not yet acknowledged
  * (`Overlay`), and this request's own writes. Synchronous; thrown away whole when the request throws.
  */
+import { stringifyJson } from '../base/json.js';
 import type { KubeObject } from '../api/object.js';
 import type { EntryChange } from './log-entry.js';
 import { keyString, parseKey, type ObjectKey, type Revision, type WriteTransaction } from './object-store.js';
@@ -118,7 +119,7 @@ export class Transaction implements WriteTransaction {
     const stored = freezeObject({ ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } });
     const name = keyString(key);
     this.own.set(name, stored, revision);
-    const value = JSON.stringify(stored);
+    const value = stringifyJson(stored);
     rememberText(stored, value);
     this.writes.push({ revision, change: { op: 'put', key: name, value }, object: stored });
     return stored;

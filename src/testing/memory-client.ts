@@ -467,7 +467,7 @@ function graceOf(resource: ResourceRef, object: KubeObject, options: DeleteOptio
   if (resource.kind !== 'Pod') return 0;
   const pod = object as Pod;
   if (!pod.spec?.nodeName || pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed') return 0;
-  return options.gracePeriodSeconds ?? pod.spec.terminationGracePeriodSeconds ?? 30;
+  return options.gracePeriodSeconds ?? Number(pod.spec.terminationGracePeriodSeconds ?? 30);
 }
 
 /** Freezes all the way down; what is frozen already is taken as frozen below, too. */

@@ -59,7 +59,13 @@ function createAgent(
   const registry = KindRegistry.load();
   const membership = new Membership(base, transport);
   const { address, facts } = machine;
-  membership.setAttributes({ address, apiPort: 6443, kubeletPort: KUBELET_PORT, version: 'simulated' });
+  membership.setAttributes({
+    address,
+    apiPort: 6443,
+    kubeletPort: KUBELET_PORT,
+    version: 'simulated',
+    exactIntegers: true,
+  });
   const mesh = { transport, membership, ...surroundings };
   const enrolment = { identity: IDENTITY, founded: mayFound };
   const store = createStore(base, { ...SETTINGS, ...settings }, enrolment, mesh, registry, disk);

@@ -1,6 +1,7 @@
 /** What histories of whole agents found in merges, each by itself. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
+import type { PodTemplate } from '../../src/api/types/core-v1.js';
 import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { configMap, keyOf, NAMESPACE, requestOf } from './clients.js';
 
@@ -53,6 +54,34 @@ describe('a merge', function () {
     const shared = configMap('shared', { a: '1' });
     await write(peer(0), { verb: 'create', resource: 'configmaps', name: '', object: shared });
     await cluster.clock.run(() => cluster.isSettled());
+  });
+
+  it('keeps 64-bit integers exact that both sides wrote, also after a restart', async () => {
+    const MAX = 2n ** 63n - 1n;
+    const spec = { containers: [{ name: 'c', image: 'app:1' }], terminationGracePeriodSeconds: MAX };
+    const object = { metadata: { name: 'long', namespace: NAMESPACE }, template: { spec } };
+    const change = (through: SimPeer, part: object) =>
+      patch(through, 'podtemplates', 'long', { template: { spec: part } });
+    // Through every peer, so that some of the writes are forwarded to the sequencer.
+    await write(peer(0), { verb: 'create', resource: 'podtemplates', name: '', object });
+    for (const through of cluster.peers) {
+      const written = (await change(through, { terminationGracePeriodSeconds: MAX - 1n })) as PodTemplate;
+      assert.equal(written.template?.spec?.terminationGracePeriodSeconds, MAX - 1n);
+    }
+    await cluster.clock.run(() => cluster.isSettled());
+    await split();
+    await change(peer(0), { terminationGracePeriodSeconds: MAX - 2n });
+    const tolerations = [{ operator: 'Exists', effect: 'NoExecute', tolerationSeconds: -MAX }];
+    await change(peer(2), { tolerations });
+    await heal();
+    await cluster.until(peer(1).stop());
+    await cluster.until(peer(1).start());
+    await cluster.clock.run(() => cluster.isSettled());
+    for (const { replica } of cluster.peers) {
+      const { template } = replica.get(keyOf('podtemplates', 'long')) as PodTemplate;
+      assert.equal(template?.spec?.terminationGracePeriodSeconds, MAX - 2n);
+      assert.deepEqual(template.spec.tolerations, tolerations);
+    }
   });
 
   it('keeps what a majority decided of a StatefulSet, though the rest wrote a status later', async () => {

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { parseJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import { DiskCorrupt } from '../../store/disk.js';
 import { frameEnd, samePosition, type Position } from '../../store/log-entry.js';
@@ -196,7 +197,7 @@ async function newestOfLog(view: StoreView): Promise<Map<string, KubeObject | nu
   for await (const [, value] of view.scan(...FRAME_RANGE)) {
     for (const entry of readFrame(value)?.entries ?? []) {
       if (entry.op === 'reign' || entry.revision <= applied) continue;
-      if (entry.op === 'put') newest.set(entry.key, JSON.parse(entry.value) as KubeObject);
+      if (entry.op === 'put') newest.set(entry.key, parseJson(entry.value) as KubeObject);
       else if (entry.op === 'delete') newest.set(entry.key, null);
       else newest.set(entry.key, storedRecord([RECORD_RANGE[0] + entry.key, entry.record]).value ?? null);
     }

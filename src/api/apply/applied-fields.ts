@@ -2,6 +2,7 @@
  * The fields that a configuration speaks of, and what is wrong with it: server-side apply checks the configuration itself,
  * before it is merged, against the schema (typed values of structured-merge-diff).
  */
+import { isNumeric } from '../int64.js';
 import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';
 import {
   itemElement,
@@ -65,7 +66,7 @@ function leafProblem({ of }: LeafType, value: unknown): string | undefined {
     case 'int32':
     case 'int64':
     case 'number':
-      return typeof value === 'number' ? undefined : `expected numeric (int or float), got ${goTypeName(value)}`;
+      return isNumeric(value) ? undefined : `expected numeric (int or float), got ${goTypeName(value)}`;
     case 'boolean':
       return typeof value === 'boolean'
         ? undefined

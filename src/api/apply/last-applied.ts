@@ -2,6 +2,7 @@
  * The annotation in which client-side `kubectl apply` keeps what it applied. kubectl's own server-side apply (field manager
  * `kubectl`) takes such objects over without conflicts, and keeps the annotation true for older kubectls.
  */
+import { parseJson, stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../object.js';
 import { difference, EMPTY_SET, isEmptySet, type FieldSet } from './field-set.js';
 import { type OwnedType } from './owned-type.js';
@@ -23,7 +24,7 @@ function ownedByClientSideApply(type: OwnedType, live: KubeObject, apiVersion: s
   if (!text) return EMPTY_SET;
   let last: unknown;
   try {
-    last = JSON.parse(text);
+    last = parseJson(text);
   } catch {
     return EMPTY_SET;
   }
@@ -55,7 +56,7 @@ function goJson(value: unknown): string {
         .map((key) => [key, sorted(inner[key])]),
     );
   };
-  return `${JSON.stringify(sorted(value)).replace(
+  return `${stringifyJson(sorted(value)).replace(
     /[<>&\u2028\u2029]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )}\n`;

@@ -2,6 +2,7 @@
  * What of a schema decides ownership: which values are owned as a whole, and how the others are taken apart. Compiled from
  * schema nodes when a kind is first written, and shared.
  */
+import { stringifyJson } from '../../base/json.js';
 import type { AnyNode, FieldNode, ListNode, ObjectNode, ScalarType, SchemaNode } from '../schema/schema.js';
 import { fieldElement, keyPrefixes, valueElement } from './path-element.js';
 import { isRecord } from '../../base/is-record.js';
@@ -189,7 +190,7 @@ export function itemElement(type: KeyedListType | SetType, item: unknown): strin
           "(and doesn't have default value)",
       );
     }
-    element += type.prefixes[i] + JSON.stringify(value);
+    element += type.prefixes[i] + stringifyJson(value);
   }
   return `${element}}`;
 }

@@ -1,9 +1,10 @@
 /** Path elements of a {@link FieldSet}: made from values, read from untrusted FieldsV1, shown in error texts. */
+import { parseJson, stringifyJson } from '../../base/json.js';
 import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';
 import { isRecord } from '../../base/is-record.js';
 
 export const fieldElement = (name: string): string => `f:${name}`;
-export const valueElement = (value: unknown): string => `v:${JSON.stringify(value)}`;
+export const valueElement = (value: unknown): string => `v:${stringifyJson(value)}`;
 
 /** What comes before each value in the element of an associative list's item. `keys` must be sorted. */
 export const keyPrefixes = (keys: readonly string[]): readonly string[] =>
@@ -32,7 +33,7 @@ function canonicalElement(text: string): string | undefined {
       if (!isRecord(key)) throw new FieldsV1Error(`expected a JSON object as key, got ${rest}`);
       const names = Object.keys(key).toSorted();
       return `${keyPrefixes(names)
-        .map((prefix, i) => `${prefix}${JSON.stringify(key[names[i] ?? ''])}`)
+        .map((prefix, i) => `${prefix}${stringifyJson(key[names[i] ?? ''])}`)
         .join('')}${names.length === 0 ? 'k:{' : ''}}`;
     }
     case undefined:
@@ -43,7 +44,7 @@ function canonicalElement(text: string): string | undefined {
 
 function parsed(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseJson(text);
   } catch {
     throw new FieldsV1Error(`cannot parse ${JSON.stringify(text)} as JSON`);
   }
@@ -68,14 +69,14 @@ function readNode(value: unknown, root: boolean, depth: number): FieldSet | unde
 export const parseFieldsV1 = (value: unknown): FieldSet => readNode(value, true, 0) ?? EMPTY_SET;
 
 /** A string as Go's `%q` and `strconv.Quote` print it, near enough for names and keys. */
-const shown = (value: unknown) => JSON.stringify(value);
+const shown = (value: unknown) => stringifyJson(value);
 
 /** `.spec`, `[name="x"]`, `[="x"]`, `[1]`. */
 export function elementText(element: string): string {
   const rest = element.slice(2);
   switch (element[0]) {
     case 'k': {
-      const key = JSON.parse(rest) as Record<string, unknown>;
+      const key = parseJson(rest) as Record<string, unknown>;
       return `[${Object.keys(key)
         .map((name) => `${name}=${shown(key[name])}`)
         .join(',')}]`;

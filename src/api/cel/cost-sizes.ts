@@ -20,9 +20,9 @@ const PAIR = 6;
 const BYTES_PER_CHARACTER = 4;
 
 export interface BoundedSchema extends StructuralSchema {
-  readonly maxLength?: number;
-  readonly maxItems?: number;
-  readonly maxProperties?: number;
+  readonly maxLength?: number | bigint;
+  readonly maxItems?: number | bigint;
+  readonly maxProperties?: number | bigint;
   readonly enum?: readonly unknown[];
   readonly required?: readonly string[];
   readonly default?: unknown;
@@ -39,7 +39,7 @@ export interface SizedType {
   readonly key?: SizedType;
 }
 
-const limitOf = (limit: number | undefined) => (limit === undefined ? undefined : Math.max(0, limit));
+const limitOf = (limit: number | bigint | undefined) => (limit === undefined ? undefined : Math.max(0, Number(limit)));
 const TEXT: SizedType = { max: MAX_REQUEST_BYTES - BRACKETS, min: BRACKETS };
 const KEY: SizedType = { max: 0, min: BRACKETS };
 

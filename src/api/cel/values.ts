@@ -2,6 +2,7 @@
  * Values of CEL at run time: null, boolean, string, number (double), bigint (int), Uint8Array and the classes here.
  * JSON objects are wrapped, not copied: a field is converted when it is read.
  */
+import { exactInteger } from '../../base/json.js';
 import { DYN, type CelType, type ListType, type ObjectType } from './types.js';
 import { isRecord } from '../../base/is-record.js';
 
@@ -151,9 +152,11 @@ export function mapKey(key: Value): string | undefined {
   return key instanceof CelUint ? `n${key.value}` : undefined;
 }
 
+const isInt64 = (value: number) => Number.isInteger(value) && Math.abs(value) < 2 ** 63;
+
 /** JSON without a schema: whole numbers are ints, as upstream's unstructured objects. */
 export function fromAnyJson(raw: unknown): Value {
-  if (typeof raw === 'number') return Number.isSafeInteger(raw) ? BigInt(raw) : raw;
+  if (typeof raw === 'number') return isInt64(raw) ? exactInteger(raw) : raw;
   if (Array.isArray(raw)) return new CelList(raw, fromAnyJson);
   if (isRecord(raw)) return isCelValue(raw) ? raw : new JsonMap(raw, fromAnyJson);
   return raw === undefined ? null : raw;
@@ -179,8 +182,8 @@ function converterFor(type: CelType): Convert {
 /** The JSON value as a value of the declared type. What does not fit the type is given as it is. */
 export function fromJson(raw: unknown, type: CelType = DYN): Value {
   if (raw === null || raw === undefined) return null;
-  if (type.kind === 'double') return raw;
-  if (type.kind === 'int') return typeof raw === 'number' && Number.isInteger(raw) ? BigInt(raw) : fromAnyJson(raw);
+  if (type.kind === 'double') return typeof raw === 'bigint' ? Number(raw) : raw;
+  if (type.kind === 'int') return fromAnyJson(raw);
   if (typeof raw === 'string') return fromText(raw, type);
   if (Array.isArray(raw)) {
     return type.kind === 'list' ? new CelList(raw, converterFor(type.element), type) : fromAnyJson(raw);

@@ -1,4 +1,6 @@
 /** `additionalPrinterColumns`: what `kubectl get` shows of a custom resource. */
+import { stringifyJson } from '../../base/json.js';
+import { isNumeric } from '../int64.js';
 import type { KubeObject } from '../object.js';
 import type { CustomResourceColumnDefinition } from '../types/apiextensions-v1.js';
 import { goNumber } from './go-values.js';
@@ -44,12 +46,13 @@ function pathOf(text: string): { readonly find: JsonPath['find'] } {
   }
 }
 
-function cellOf(type: string, value: unknown): string | number | boolean | null {
+function cellOf(type: string, value: unknown): string | number | bigint | boolean | null {
   switch (type) {
     case 'integer':
+      if (typeof value === 'bigint') return value;
       return typeof value === 'number' ? Math.trunc(value) : null;
     case 'number':
-      return typeof value === 'number' ? value : null;
+      return isNumeric(value) ? Number(value) : null;
     case 'boolean':
       return typeof value === 'boolean' ? value : null;
     case 'date':
@@ -62,5 +65,5 @@ function cellOf(type: string, value: unknown): string | number | boolean | null 
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return goNumber(value);
-  return value === null ? '<nil>' : JSON.stringify(value);
+  return value === null ? '<nil>' : stringifyJson(value);
 }

@@ -28,10 +28,10 @@ function overBudget(what: string, cost: number, limit: number): string {
  */
 export function childCount(count: number | undefined, parent: JSONSchemaProps): number | undefined {
   const { type, additionalProperties, maxProperties, maxItems } = parent;
-  let most: number | undefined;
+  let most: number | bigint | undefined;
   if (type === 'array') most = maxItems;
   else if (type === 'object') most = additionalProperties === undefined ? 1 : maxProperties;
-  return count === undefined || most === undefined ? undefined : count * Math.max(0, most);
+  return count === undefined || most === undefined ? undefined : count * Math.max(0, Number(most));
 }
 
 export class SchemaCost {

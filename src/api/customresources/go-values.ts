@@ -1,7 +1,8 @@
 /** How Go prints values in field errors. */
 
 /** `%v` of a number: large ones with an exponent. */
-export function goNumber(value: number): string {
+export function goNumber(value: number | bigint): string {
+  if (typeof value === 'bigint') return String(value);
   if (Number.isInteger(value) && Math.abs(value) < 1e21) return String(value);
   return String(value).replace(/e([+-])(\d)$/, 'e$10$2');
 }
@@ -21,7 +22,7 @@ export function goPlain(value: unknown): string {
 export function goValue(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value === 'number') return goNumber(value);
-  if (typeof value === 'boolean') return String(value);
+  if (typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   return value === null || value === undefined ? '"null"' : goLiteral(value);
 }
 

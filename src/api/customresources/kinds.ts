@@ -247,8 +247,8 @@ class VersionRules implements CustomResourceRules {
     });
   }
 
-  toScale(object: KubeObject): Scale & KubeObject {
-    return scaleOf(object, this.scalePaths());
+  toScale(object: KubeObject, absent?: number): Scale & KubeObject {
+    return scaleOf(object, this.scalePaths(), absent);
   }
 
   fromScale(object: KubeObject, scale: Scale): KubeObject {

@@ -11,7 +11,7 @@ export interface PrinterColumn {
   readonly description: string;
   readonly priority: number;
   /** Null: an empty cell. Dates as they are in the object. */
-  value(object: KubeObject): string | number | boolean | null;
+  value(object: KubeObject): string | number | bigint | boolean | null;
 }
 
 export interface CustomResourceRules {
@@ -22,7 +22,8 @@ export interface CustomResourceRules {
   validateCreate(object: KubeObject): FieldError[];
   /** What did not change is not judged again. */
   validateUpdate(object: KubeObject, old: KubeObject, subresource: string): FieldError[];
-  toScale(object: KubeObject): Scale & KubeObject;
+  /** `absent`: the replicas of an object that has none. Without it, that is an error. */
+  toScale(object: KubeObject, absent?: number): Scale & KubeObject;
   fromScale(object: KubeObject, scale: Scale): KubeObject;
   readonly columns: readonly PrinterColumn[];
   /** Field paths besides name and namespace that selectors may use, without the leading dot. */

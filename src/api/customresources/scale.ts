@@ -15,10 +15,14 @@ function at(object: unknown, path: string | undefined): unknown {
   return value;
 }
 
-/** Throws a 500 when the object has no replicas, as upstream. */
-export function scaleOf(object: KubeObject, paths: CustomResourceSubresourceScale): Scale & KubeObject {
+/** Throws a 500 when the object has no replicas, as upstream does for a read. A write passes what to assume then. */
+export function scaleOf(
+  object: KubeObject,
+  paths: CustomResourceSubresourceScale,
+  absent?: number,
+): Scale & KubeObject {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
-  const replicas = at(object, paths.specReplicasPath);
+  const replicas = at(object, paths.specReplicasPath) ?? absent;
   const current = at(object, paths.statusReplicasPath);
   const selector = at(object, paths.labelSelectorPath);
   if (typeof replicas !== 'number') {

@@ -1,4 +1,5 @@
 /** Lists of type `set` and `map`: no item, no key, twice. */
+import { stringifyJson } from '../../base/json.js';
 import type { FieldError } from '../errors.js';
 import { goValue } from './go-values.js';
 import { joined } from './pruning.js';
@@ -32,7 +33,7 @@ function walk(errors: FieldError[], value: unknown, schema: Structural, path: st
 function repetitions(errors: FieldError[], list: readonly unknown[], schema: Structural, path: string): void {
   const seen = new Set<string>();
   list.forEach((item, index) => {
-    const key = schema.listType === 'map' ? keyOfItem(item, schema) : JSON.stringify(item);
+    const key = schema.listType === 'map' ? keyOfItem(item, schema) : stringifyJson(item);
     if (seen.has(key)) {
       const shown = schema.listType === 'map' && isRecord(item) ? keysOf(item, schema) : item;
       const field = `${path}[${index}]`;

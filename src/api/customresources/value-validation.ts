@@ -3,6 +3,8 @@
  * update, what equals the old value at the same place is not judged again (ratcheting).
  */
 import { isDeepStrictEqual } from 'node:util';
+import { exactInteger, stringifyJson } from '../../base/json.js';
+import { isNumeric } from '../int64.js';
 import type { FieldError } from '../errors.js';
 import { matchesPattern } from '../patterns.js';
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
@@ -57,7 +59,7 @@ function typeOf(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'number') return Number.isInteger(value) ? 'integer' : 'number';
-  return typeof value;
+  return typeof value === 'bigint' ? 'integer' : typeof value;
 }
 
 function check(findings: Findings, value: unknown, schema: Structural, path: string, old: Old): void {
@@ -75,7 +77,7 @@ function check(findings: Findings, value: unknown, schema: Structural, path: str
   }
   checkEnum(findings, value, raw, path);
   if (typeof value === 'string') checkString(findings, value, raw, path);
-  else if (typeof value === 'number') checkNumber(findings, value, raw, path);
+  else if (isNumeric(value)) checkNumber(findings, value, raw, path);
   else if (Array.isArray(value)) checkList(findings, value, schema, path, old);
   else if (isRecord(value)) checkRecord(findings, value, schema, path, old);
   checkComposites(findings, value, raw, path);
@@ -91,7 +93,7 @@ function checkEnum(findings: Findings, value: unknown, { enum: choices }: JSONSc
   );
 }
 
-const goText = (value: unknown) => (typeof value === 'number' ? goNumber(value) : JSON.stringify(value));
+const goText = (value: unknown) => (typeof value === 'number' ? goNumber(value) : stringifyJson(value));
 
 function checkString(findings: Findings, value: string, raw: JSONSchemaProps, path: string): void {
   const { maxLength, minLength, pattern, format } = raw;
@@ -118,11 +120,16 @@ function patternHolds(pattern: string, value: string): boolean {
   }
 }
 
-function checkNumber(findings: Findings, value: number, raw: JSONSchemaProps, path: string): void {
+function isMultiple(value: number | bigint, factor: number): boolean {
+  if (Number.isInteger(factor) && Number.isInteger(Number(value)))
+    return exactInteger(value) % exactInteger(factor) === 0n;
+  return Number.isInteger(Number((Number(value) / factor).toPrecision(15)));
+}
+
+function checkNumber(findings: Findings, value: number | bigint, raw: JSONSchemaProps, path: string): void {
   const { maximum, minimum, multipleOf, exclusiveMaximum, exclusiveMinimum } = raw;
   if (multipleOf !== undefined && multipleOf > 0) {
-    const quotient = value / multipleOf;
-    if (!Number.isInteger(Number(quotient.toPrecision(15)))) {
+    if (!isMultiple(value, multipleOf)) {
       findings.invalid(path, value, `should be a multiple of ${goNumber(multipleOf)}`);
     }
   }
@@ -142,7 +149,7 @@ function checkNumber(findings: Findings, value: number, raw: JSONSchemaProps, pa
   }
 }
 
-const tooMany = (actual: number, limit: number) => `Too many: ${actual}: must have at most ${limit} items`;
+const tooMany = (actual: number, limit: number | bigint) => `Too many: ${actual}: must have at most ${limit} items`;
 
 /** Finds the old item that an item stands for: in lists of maps only; in others places mean nothing. */
 export function oldItems(schema: Structural, old: Old): (item: unknown, index: number) => Old {
@@ -156,8 +163,8 @@ export function oldItems(schema: Structural, old: Old): (item: unknown, index: n
 }
 
 export function keyOfItem(item: unknown, schema: Structural): string {
-  if (!isRecord(item)) return JSON.stringify(item);
-  return JSON.stringify(
+  if (!isRecord(item)) return stringifyJson(item);
+  return stringifyJson(
     schema.listMapKeys.map((key) => item[key] ?? schema.items?.properties.get(key)?.raw.default ?? null),
   );
 }
@@ -175,7 +182,7 @@ function checkList(findings: Findings, list: readonly unknown[], schema: Structu
   if (maxItems !== undefined && list.length > maxItems) {
     findings.add('FieldValueTooMany', path, tooMany(list.length, maxItems));
   }
-  if (raw.uniqueItems === true && new Set(list.map((item) => JSON.stringify(item))).size < list.length) {
+  if (raw.uniqueItems === true && new Set(list.map((item) => stringifyJson(item))).size < list.length) {
     findings.invalid(path, '', "shouldn't contain duplicates");
   }
 }

@@ -3,6 +3,7 @@
  * (CSI's sidecars do): a member that an object lacks counts as null, so it can be replaced, tested and copied; so does a value that is left out; a
  * negative index counts from the end.
  */
+import { parseJson, stringifyJson } from '../../base/json.js';
 import { sameJson } from '../../base/same-json.js';
 import { ApiError, badRequest } from '../errors.js';
 
@@ -77,12 +78,12 @@ export function applyJsonPatch<T>(current: T, patch: unknown): T {
       const moved = remove(placeOf(whole, from));
       insert(placeOf(whole, path, true), moved);
     } else {
-      const text = JSON.stringify(valueAt(placeOf(whole, from)));
+      const text = stringifyJson(valueAt(placeOf(whole, from)));
       copied += text.length;
       if (copied > MAX_JSON_PATCH_COPY_BYTES) {
         throw rejected(new Error(`copies of more than ${MAX_JSON_PATCH_COPY_BYTES} bytes`));
       }
-      insert(placeOf(whole, path, true), JSON.parse(text));
+      insert(placeOf(whole, path, true), parseJson(text));
     }
   }
   return whole.value as T;

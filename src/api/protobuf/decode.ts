@@ -3,6 +3,7 @@
  * so those are dropped here by the table of Go fields; pointers (`replicas: 0`) are kept.
  */
 import type protobuf from 'protobufjs';
+import { jsonInteger, parseJson } from '../../base/json.js';
 import { badRequest } from '../errors.js';
 import { loadMessages, MACHINERY, MAGIC, META, type MessageField, type Messages } from './messages.js';
 
@@ -19,7 +20,7 @@ function jsonOf(value: unknown): unknown {
   const text = textOf(value);
   if (text === '') return undefined;
   try {
-    return JSON.parse(text) as unknown;
+    return parseJson(text);
   } catch {
     throw badRequest('a raw extension in the request body is not JSON');
   }
@@ -110,6 +111,9 @@ class Decoder {
       case 'string':
       case 'bool':
         return value;
+      case 'int64':
+        // A `Long` of protobufjs prints all its digits.
+        return jsonInteger(BigInt((value as { toString(): string }).toString()));
       default:
         return numberOf(value);
     }

@@ -4,6 +4,7 @@
  * of writers when it is first met; an object is then walked once, by that table.
  */
 import type protobuf from 'protobufjs';
+import { stringifyJson } from '../../base/json.js';
 import { durationNanos } from '../duration.js';
 import { loadMessages, MACHINERY, MAGIC, META, type MessageField, type Messages } from './messages.js';
 import { ReverseWriter } from './reverse-writer.js';
@@ -31,7 +32,7 @@ const SCALARS: Readonly<Record<string, { readonly wire: number; readonly write: 
   bytes: { wire: DELIMITED, write: (to, value) => writeBytes(to, Buffer.from(value as string, 'base64')), zero: '' },
   bool: { wire: VARINT, write: (to, value) => to.byte(value === true ? 1 : 0), zero: false },
   int32: { wire: VARINT, write: (to, value) => to.varint(value as number), zero: 0 },
-  int64: { wire: VARINT, write: (to, value) => to.varint(value as number), zero: 0 },
+  int64: { wire: VARINT, write: (to, value) => to.int64(value as number | bigint), zero: 0 },
   double: { wire: FIXED64, write: (to, value) => to.double(value as number), zero: 0 },
 };
 
@@ -53,7 +54,7 @@ function textField(to: ReverseWriter, id: number, value: string): void {
 }
 
 const jsonMessage: Write = (to, value) => {
-  if (value !== undefined) textField(to, 1, JSON.stringify(value));
+  if (value !== undefined) textField(to, 1, stringifyJson(value));
 };
 const itemsMessage: Write = (to, value = []) => {
   const items = value as readonly string[];

@@ -2,6 +2,7 @@
  * Writes protobuf from the last byte to the first, as Go's generated encoders do: when the head of a message is written its length
  * is known, so that nothing is measured first. What is to come first is written last.
  */
+import { exactInteger } from '../../base/json.js';
 
 /** A larger buffer is let go of after use, bytes. */
 const MAX_KEPT = 1024 * 1024;
@@ -47,6 +48,11 @@ export class ReverseWriter {
       this.byte(value >>> 7);
       this.byte((value & 0x7f) | 0x80);
     } else this.longVarint(BigInt.asUintN(64, BigInt(Math.trunc(value))));
+  }
+
+  int64(value: number | bigint): void {
+    if (Number.isSafeInteger(value)) this.varint(value as number);
+    else this.longVarint(BigInt.asUintN(64, exactInteger(value)));
   }
 
   private longVarint(value: bigint): void {

@@ -3,6 +3,8 @@
  * reported), `null` means absent, and what Go leaves out when it encodes is left out here, so that equal objects have
  * equal JSON. The input is never changed; the result shares nothing mutable with it except inside untyped fields.
  */
+import { EXACT_FIELDS, isNumeric } from '../int64.js';
+import { roundedInt64 } from '../../base/json.js';
 import { badRequest } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import { QuantityError, canonicalQuantity } from '../quantity.js';
@@ -72,7 +74,15 @@ function pathText(path: Path | undefined, last: string): string {
 }
 
 const jsonType = (value: unknown): string =>
-  value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value === 'boolean' ? 'bool' : typeof value;
+  value === null
+    ? 'null'
+    : Array.isArray(value)
+      ? 'array'
+      : typeof value === 'boolean'
+        ? 'bool'
+        : isNumeric(value)
+          ? 'number'
+          : typeof value;
 
 const GO_SCALARS: Readonly<Record<ScalarNode['type'], string>> = {
   string: 'string',
@@ -119,10 +129,10 @@ function restoringFault(value: unknown, node: SchemaNode): string {
 }
 
 const goScalarOf = (value: unknown) =>
-  typeof value === 'number' ? (Number.isInteger(value) ? 'int64' : 'float64') : jsonType(value);
+  isNumeric(value) ? (Number.isInteger(Number(value)) ? 'int64' : 'float64') : jsonType(value);
 
 function mismatch(value: unknown, node: SchemaNode, path: Path | undefined): DecodeError {
-  const shown = typeof value === 'number' && !fitsScalar(node) ? 'number' : describe(value, node);
+  const shown = isNumeric(value) && !fitsScalar(node) ? 'number' : describe(value, node);
   if (path === undefined)
     return new DecodeError(`json: cannot unmarshal ${shown} into Go value of type ${goType(node)}`);
   return new DecodeError(
@@ -133,7 +143,7 @@ function mismatch(value: unknown, node: SchemaNode, path: Path | undefined): Dec
 
 const fitsScalar = (node: SchemaNode) => node.kind === 'scalar' && (node.type === 'int32' || node.type === 'int64');
 const describe = (value: unknown, node: SchemaNode) =>
-  typeof value === 'number' && fitsScalar(node) ? `number ${value}` : jsonType(value);
+  isNumeric(value) && fitsScalar(node) ? `number ${value}` : jsonType(value);
 
 const TIME = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(?:\.\d+)?(?:Z|[+-]\d{2}:\d{2})$/;
 
@@ -166,11 +176,7 @@ function bytesText(value: string): string {
   return clean;
 }
 
-/** The largest number below 2^63: what is beyond would be no int64 any more when it is written, and Go's clients refuse that. */
-const MAX_INT64 = 2 ** 63 - 1024;
-
-/** A JavaScript number near the ends of the range stands for several integers. */
-const int64Of = (value: number): number => Math.max(-MAX_INT64, Math.min(MAX_INT64, value));
+const isInt32 = (value: unknown) => typeof value === 'number' && (value | 0) === value;
 
 function decodeScalar(value: unknown, node: ScalarNode, path: Path | undefined): unknown {
   switch (node.type) {
@@ -182,27 +188,27 @@ function decodeScalar(value: unknown, node: ScalarNode, path: Path | undefined):
       if (typeof value === 'boolean') return value;
       break;
     case 'int32':
-      if (Number.isInteger(value) && Math.abs(value as number) <= 2147483648 && value !== 2147483648) return value;
+      if (isInt32(value)) return value;
       break;
     case 'int64':
-      if (Number.isInteger(value) && Math.abs(value as number) <= 2 ** 63) return int64Of(value as number);
+      if (typeof value === 'bigint') return EXACT_FIELDS.has(String(path?.part)) ? value : roundedInt64(value);
+      if (Number.isInteger(value) && Math.abs(value as number) <= 2 ** 63) return roundedInt64(value as number);
       break;
     case 'number':
-      if (typeof value === 'number') return value;
+      if (isNumeric(value)) return Number(value);
       break;
     case 'bytes':
       if (typeof value === 'string') return bytesText(value);
       break;
     case 'quantity':
       if (typeof value === 'string') return canonicalQuantity(value.trim());
-      if (typeof value === 'number') return canonicalQuantity(value);
+      if (isNumeric(value)) return canonicalQuantity(String(value));
       throw new QuantityError(
         "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'",
       );
     case 'intOrString':
-      if (typeof value === 'string' || Number.isInteger(value)) return value;
-      if (typeof value === 'number')
-        throw new DecodeError(`json: cannot unmarshal number ${value} into Go value of type int32`);
+      if (typeof value === 'string' || isInt32(value)) return value;
+      if (isNumeric(value)) throw new DecodeError(`json: cannot unmarshal number ${value} into Go value of type int32`);
       throw new DecodeError(`json: cannot unmarshal ${jsonType(value)} into Go value of type int32`);
     case 'time':
     case 'microTime':

@@ -2,6 +2,7 @@
  * Field selectors (apimachinery `pkg/fields`): `path=value`, `path==value` and `path!=value` joined by commas, over the
  * fields that upstream supports for each kind.
  */
+import { isNumeric } from '../int64.js';
 import { badRequest } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
@@ -26,7 +27,7 @@ function textAt(object: unknown, path: readonly string[]): string {
     value = value[part];
   }
   if (typeof value === 'string') return value;
-  return typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
+  return isNumeric(value) || typeof value === 'boolean' ? String(value) : '';
 }
 
 const at = (path: string): Getter => {

@@ -12,8 +12,8 @@ interface Scalable {
 type Scaled = Pick<ResourceInfo, 'kind'> & Partial<Pick<ResourceInfo, 'rules'>>;
 
 /** The Scale that stands for a Deployment, ReplicaSet, StatefulSet or ReplicationController. */
-export function toScale(info: Scaled, object: KubeObject): Scale & KubeObject {
-  if (info.rules !== undefined) return info.rules.toScale(object);
+export function toScale(info: Scaled, object: KubeObject, absent?: number): Scale & KubeObject {
+  if (info.rules !== undefined) return info.rules.toScale(object, absent);
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
   const { spec, status } = object as Scalable;
   const selector =

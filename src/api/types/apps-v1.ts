@@ -8,7 +8,7 @@ export interface ControllerRevision {
   data?: RawExtension;
   kind?: string;
   metadata: ObjectMeta;
-  revision: number;
+  revision: number | bigint;
 }
 
 export interface ControllerRevisionList {
@@ -58,7 +58,7 @@ export interface DaemonSetStatus {
   numberMisscheduled: number;
   numberReady: number;
   numberUnavailable?: number;
-  observedGeneration?: number;
+  observedGeneration?: number | bigint;
   updatedNumberScheduled?: number;
 }
 
@@ -106,7 +106,7 @@ export interface DeploymentStatus {
   availableReplicas?: number;
   collisionCount?: number;
   conditions?: DeploymentCondition[];
-  observedGeneration?: number;
+  observedGeneration?: number | bigint;
   readyReplicas?: number;
   replicas?: number;
   unavailableReplicas?: number;
@@ -152,7 +152,7 @@ export interface ReplicaSetStatus {
   availableReplicas?: number;
   conditions?: ReplicaSetCondition[];
   fullyLabeledReplicas?: number;
-  observedGeneration?: number;
+  observedGeneration?: number | bigint;
   readyReplicas?: number;
   replicas: number;
 }
@@ -224,7 +224,7 @@ export interface StatefulSetStatus {
   conditions?: StatefulSetCondition[];
   currentReplicas?: number;
   currentRevision?: string;
-  observedGeneration?: number;
+  observedGeneration?: number | bigint;
   readyReplicas?: number;
   replicas: number;
   updateRevision?: string;

@@ -226,7 +226,7 @@ export interface Container {
 
 export interface ContainerImage {
   names?: string[];
-  sizeBytes?: number;
+  sizeBytes?: number | bigint;
 }
 
 export interface ContainerPort {
@@ -1145,7 +1145,7 @@ export interface PodSignature {
 }
 
 export interface PodSpec {
-  activeDeadlineSeconds?: number;
+  activeDeadlineSeconds?: number | bigint;
   affinity?: Affinity;
   automountServiceAccountToken?: boolean;
   containers: Container[];
@@ -1181,7 +1181,7 @@ export interface PodSpec {
   setHostnameAsFQDN?: boolean;
   shareProcessNamespace?: boolean;
   subdomain?: string;
-  terminationGracePeriodSeconds?: number;
+  terminationGracePeriodSeconds?: number | bigint;
   tolerations?: Toleration[];
   topologySpreadConstraints?: TopologySpreadConstraint[];
   volumes?: Volume[];
@@ -1265,7 +1265,7 @@ export interface Probe {
   periodSeconds?: number;
   successThreshold?: number;
   tcpSocket?: TCPSocketAction;
-  terminationGracePeriodSeconds?: number;
+  terminationGracePeriodSeconds?: number | bigint;
   timeoutSeconds?: number;
 }
 
@@ -1354,7 +1354,7 @@ export interface ReplicationControllerStatus {
   availableReplicas?: number;
   conditions?: ReplicationControllerCondition[];
   fullyLabeledReplicas?: number;
-  observedGeneration?: number;
+  observedGeneration?: number | bigint;
   readyReplicas?: number;
   replicas: number;
 }
@@ -1615,7 +1615,7 @@ export interface SessionAffinityConfig {
 }
 
 export interface SleepAction {
-  seconds: number;
+  seconds: number | bigint;
 }
 
 export interface StorageOSPersistentVolumeSource {
@@ -1655,7 +1655,7 @@ export interface Toleration {
   effect?: 'NoExecute' | 'NoSchedule' | 'PreferNoSchedule';
   key?: string;
   operator?: 'Equal' | 'Exists';
-  tolerationSeconds?: number;
+  tolerationSeconds?: number | bigint;
   value?: string;
 }
 

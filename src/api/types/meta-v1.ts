@@ -54,7 +54,7 @@ export interface ApplyOptions {
 export interface Condition {
   lastTransitionTime: Time;
   message: string;
-  observedGeneration?: number;
+  observedGeneration?: number | bigint;
   reason: string;
   status: string;
   type: string;
@@ -309,7 +309,7 @@ export type Time = string;
 
 export interface Timestamp {
   nanos: number;
-  seconds: number;
+  seconds: number | bigint;
 }
 
 export interface TypeMeta {

@@ -1,4 +1,5 @@
 /** What differs between two versions of a spec, for the texts of refused updates. */
+import { stringifyJson } from '../../base/json.js';
 import { semanticEqual } from '../strategy/equality.js';
 import { isRecord } from '../../base/is-record.js';
 
@@ -16,8 +17,8 @@ function* differences(path: string, now: unknown, before: unknown): Generator<st
   } else if (areRecords(now) && areRecords(before) && now.length === before.length) {
     for (const [index, item] of now.entries()) yield* differences(`${path}[${index}]`, item, before[index]);
   } else {
-    if (before !== undefined) yield `-\t${path}: ${JSON.stringify(before)}\n`;
-    if (now !== undefined) yield `+\t${path}: ${JSON.stringify(now)}\n`;
+    if (before !== undefined) yield `-\t${path}: ${stringifyJson(before)}\n`;
+    if (now !== undefined) yield `+\t${path}: ${stringifyJson(now)}\n`;
   }
 }
 

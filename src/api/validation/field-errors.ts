@@ -1,4 +1,5 @@
 /** Collects the errors of one validation, worded as apimachinery's `field.Error`. */
+import { stringifyJson } from '../../base/json.js';
 import type { FieldError } from '../errors.js';
 import type { NameCheck } from '../names.js';
 
@@ -8,7 +9,7 @@ const quote = (text: string) => JSON.stringify(text);
 function shown(value: unknown): string {
   if (typeof value === 'string') return quote(value);
   if (value === undefined || value === null) return 'null';
-  return JSON.stringify(value);
+  return stringifyJson(value);
 }
 
 /** `map[string]string{"a":"b"}`: how Go prints label maps. */
@@ -77,16 +78,16 @@ export class FieldErrors {
     for (const detail of rule(value)) this.invalid(field, value, detail);
   }
 
-  nonNegative(field: string, value: number | undefined): void {
+  nonNegative(field: string, value: number | bigint | undefined): void {
     if (value !== undefined && value < 0) this.invalid(field, value, 'must be greater than or equal to 0');
   }
 
-  positive(field: string, value: number | undefined): void {
+  positive(field: string, value: number | bigint | undefined): void {
     if (value !== undefined && value <= 0) this.invalid(field, value, 'must be greater than 0');
   }
 
   /** Complains about a whole number outside of the bounds, both of which are allowed. */
-  between(field: string, value: number | undefined, low: number, high: number): void {
+  between(field: string, value: number | bigint | undefined, low: number, high: number): void {
     if (value !== undefined && (value < low || value > high)) {
       this.invalid(field, value, `must be between ${low} and ${high}, inclusive`);
     }

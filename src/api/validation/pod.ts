@@ -19,7 +19,7 @@ const DNS_POLICIES = ['ClusterFirstWithHostNet', 'ClusterFirst', 'Default', 'Non
 
 function validateContainers(errors: FieldErrors, at: string, spec: ReadSpec, volumes: VolumeNames): void {
   const names = new Set<string>();
-  const graceSeconds = spec.terminationGracePeriodSeconds ?? 30;
+  const graceSeconds = Number(spec.terminationGracePeriodSeconds ?? 30);
   const containers = spec.containers ?? [];
   if (containers.length === 0) errors.required(`${at}.containers`);
   containers.forEach((container, index) => {

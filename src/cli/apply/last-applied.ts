@@ -1,4 +1,5 @@
 /** The annotation in which `kubectl apply` keeps the manifest that was applied last. Same bytes as kubectl's. */
+import { parseJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import { goJson } from '../printers/documents.js';
 
@@ -17,7 +18,7 @@ export function lastAppliedOf(live: KubeObject): Readonly<Record<string, unknown
   const text = live.metadata.annotations?.[LAST_APPLIED];
   if (text === undefined) return undefined;
   try {
-    const value: unknown = JSON.parse(text);
+    const value: unknown = parseJson(text);
     return typeof value === 'object' && value !== null && !Array.isArray(value)
       ? (value as Readonly<Record<string, unknown>>)
       : undefined;

@@ -1,5 +1,6 @@
 /** `skein apply -f`: as `kubectl apply` on the client's side, and interchangeable with it. */
 import { Option, type Command } from 'commander';
+import { stringifyJson } from '../../base/json.js';
 import { ApiError, isAlreadyExists, isConflict, isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import { KindRegistry } from '../../api/schema/registry.js';
@@ -141,7 +142,7 @@ class Applier {
 
   private async write(method: string, path: string, body: unknown, contentType: string): Promise<void> {
     const query = { fieldManager: FIELD_MANAGER, fieldValidation: 'Strict', ...(this.isDry ? { dryRun: 'All' } : {}) };
-    await this.client.connection.request({ method, path, query, body: JSON.stringify(body), contentType });
+    await this.client.connection.request({ method, path, query, body: stringifyJson(body), contentType });
   }
 }
 

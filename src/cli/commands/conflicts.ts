@@ -1,5 +1,6 @@
 /** `skein conflicts`: what merges after splits overrode, with both values. */
 import { Option, type Command } from 'commander';
+import { stringifyJson } from '../../base/json.js';
 import { pathOf } from '../../client/http-client.js';
 import { rfc3339 } from '../../base/clock.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -85,7 +86,7 @@ const MAX_VALUE = 40;
 
 function valueText({ value }: Value, wide: boolean): string {
   if (value === undefined) return '<none>';
-  const json = JSON.stringify(value);
+  const json = stringifyJson(value);
   return wide || json.length <= MAX_VALUE ? json : `${json.slice(0, MAX_VALUE - 1)}…`;
 }
 

@@ -1,4 +1,5 @@
 /** `skein rollout undo`: the pods of a workload as they were at an earlier revision, as kubectl does it. */
+import { stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { CliError } from '../failure.js';
@@ -48,11 +49,11 @@ export async function undo({ connection }: HttpClient, workload: Undone, revisio
     await connection.request({
       method: 'PATCH',
       path,
-      body: JSON.stringify(patch),
+      body: stringifyJson(patch),
       contentType: 'application/json-patch+json',
     });
   } else {
-    const body = JSON.stringify((found as Revision).data);
+    const body = stringifyJson((found as Revision).data);
     await connection.request({ method: 'PATCH', path, body, contentType: 'application/strategic-merge-patch+json' });
   }
 }

@@ -1,4 +1,5 @@
 /** Changes of fields as lines of text. */
+import { stringifyJson } from '../../base/json.js';
 
 /** A field that changed, as the history endpoint tells of it: without a value where there was, or is, no such field. */
 export interface ShownField {
@@ -10,7 +11,7 @@ export interface ShownField {
 const MAX_VALUE = 80;
 
 function valueText(value: unknown): string {
-  const text = JSON.stringify(value);
+  const text = stringifyJson(value);
   return text.length <= MAX_VALUE ? text : `${text.slice(0, MAX_VALUE - 1)}…`;
 }
 

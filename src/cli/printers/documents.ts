@@ -1,5 +1,6 @@
 /** Objects as YAML and JSON, in the form kubectl prints: keys in order, four spaces in JSON, lists not indented in YAML. */
 import { stringify } from 'yaml';
+import { stringifyJson } from '../../base/json.js';
 
 /** A copy with the keys of every mapping in order. */
 function sorted(value: unknown): unknown {
@@ -11,7 +12,7 @@ function sorted(value: unknown): unknown {
 
 /** JSON as Go's encoder writes it: keys in order; `<`, `>` and `&` escaped. */
 export const goJson = (value: unknown, indent = 0): string =>
-  JSON.stringify(sorted(value), null, indent).replaceAll(
+  stringifyJson(sorted(value), indent).replaceAll(
     /[<>&\u2028\u2029]/g,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

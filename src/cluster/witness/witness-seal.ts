@@ -6,6 +6,7 @@
  * The same content is encrypted to the same text, so that the witness can tell what a write changed as any other peer does.
  */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto';
+import { parseJson, stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import {
   formatOf,
@@ -124,17 +125,17 @@ export class WitnessSeal {
 
   /** Who it is stays readable: the store goes by it. */
   private closedValue(text: string): string {
-    const { apiVersion, kind, metadata, ...content } = JSON.parse(text) as KubeObject;
+    const { apiVersion, kind, metadata, ...content } = parseJson(text) as KubeObject;
     const { name, namespace, uid, resourceVersion, ...more } = metadata;
-    const sealed = this.encrypt(JSON.stringify({ ...content, metadata: more }));
-    return JSON.stringify({ apiVersion, kind, metadata: { name, namespace, uid, resourceVersion }, sealed });
+    const sealed = this.encrypt(stringifyJson({ ...content, metadata: more }));
+    return stringifyJson({ apiVersion, kind, metadata: { name, namespace, uid, resourceVersion }, sealed });
   }
 
   private openedValue(text: string): string {
-    const { sealed, metadata, ...rest } = (JSON.parse(text) ?? {}) as SealedObject;
+    const { sealed, metadata, ...rest } = (parseJson(text) ?? {}) as SealedObject;
     if (typeof sealed !== 'string') return text;
-    const content = JSON.parse(this.decrypt(sealed)) as KubeObject;
-    return JSON.stringify({ ...rest, ...content, metadata: { ...metadata, ...content.metadata } });
+    const content = parseJson(this.decrypt(sealed)) as KubeObject;
+    return stringifyJson({ ...rest, ...content, metadata: { ...metadata, ...content.metadata } });
   }
 
   private encrypt(text: string): string {

@@ -258,7 +258,7 @@ export class ClusterState {
     for (const { names = [], sizeBytes = 0 } of info.node?.status?.images ?? []) {
       for (const name of names.map(normalImage)) {
         const holders = bucket(this.images, name);
-        if (by > 0) holders.set(info, sizeBytes);
+        if (by > 0) holders.set(info, Number(sizeBytes));
         else holders.delete(info);
         if (holders.size === 0) this.images.delete(name);
       }

@@ -138,7 +138,7 @@ export async function runHook(handler: LifecycleHandler, context: HookContext): 
       const answer = await getHttp(target, 'kube-lifecycle', timeoutMs ?? HTTP_HOOK_TIMEOUT_MS, clock);
       return 'error' in answer ? answer.error : undefined;
     }
-    if (handler.sleep) await clock.sleep(Math.min(handler.sleep.seconds * 1000, timeoutMs ?? Infinity));
+    if (handler.sleep) await clock.sleep(Math.min(Number(handler.sleep.seconds) * 1000, timeoutMs ?? Infinity));
     return undefined;
   } catch (error) {
     return errorText(error);

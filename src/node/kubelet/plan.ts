@@ -142,13 +142,13 @@ export function planPod(input: PlanInput): Plan {
 
 /** Seconds a pod may take to end. */
 export function graceOf(pod: Pod): number {
-  return pod.metadata.deletionGracePeriodSeconds ?? pod.spec?.terminationGracePeriodSeconds ?? 30;
+  return pod.metadata.deletionGracePeriodSeconds ?? Number(pod.spec?.terminationGracePeriodSeconds ?? 30);
 }
 
 function planEnd(input: PlanInput, leaving: boolean): Plan {
   const { pod, removed, observed, killing } = input;
   const actions: Action[] = [];
-  const own = removed ? Math.min(graceOf(pod), pod.spec?.terminationGracePeriodSeconds ?? 30) : graceOf(pod);
+  const own = removed ? Math.min(graceOf(pod), Number(pod.spec?.terminationGracePeriodSeconds ?? 30)) : graceOf(pod);
   const grace = Math.min(own, input.verdict?.graceSeconds ?? Infinity);
   const alive = aliveOf(observed);
   for (const kill of killAll(pod, alive, grace)) {

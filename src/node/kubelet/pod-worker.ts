@@ -206,7 +206,7 @@ export class PodWorker {
     const seconds = pod.spec?.activeDeadlineSeconds;
     const since = pod.status?.startTime;
     if (seconds === undefined || since === undefined || state.verdict) return;
-    if (this.deps.clock.nowMs() < Date.parse(since) + seconds * 1000) return;
+    if (this.deps.clock.nowMs() < Date.parse(since) + Number(seconds) * 1000) return;
     const message = 'Pod was active on the node longer than the specified deadline';
     state.verdict = { reason: 'DeadlineExceeded', message };
     this.deps.event(pod, 'Normal', 'DeadlineExceeded', message);
@@ -217,7 +217,7 @@ export class PodWorker {
     const { activeDeadlineSeconds } = pod.spec ?? {};
     const since = pod.status?.startTime;
     if (activeDeadlineSeconds !== undefined && since !== undefined && !verdict) {
-      times.push(Date.parse(since) + activeDeadlineSeconds * 1000);
+      times.push(Date.parse(since) + Number(activeDeadlineSeconds) * 1000);
     }
     return times.length === 0 ? undefined : Math.max(0, Math.min(...times) - this.deps.clock.nowMs());
   }

@@ -162,7 +162,8 @@ export class Prober {
       if (entry.ready === passed) return;
       entry.ready = passed;
     } else if (!passed) {
-      entry.failed = { probe: kind, graceSeconds: probe.terminationGracePeriodSeconds };
+      const grace = probe.terminationGracePeriodSeconds;
+      entry.failed = { probe: kind, graceSeconds: grace === undefined ? undefined : Number(grace) };
       stopCondemning(entry);
     } else if (kind === 'startup') {
       entry.started = true;

@@ -3,6 +3,7 @@
  * them. Not a state that ever was: of what cannot be read an older version may come back, or nothing. Good enough where nobody
  * else has the data, and never without a word (see `Replica`).
  */
+import { parseJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import { freezeObject } from '../frozen-object.js';
 import type { KindPolicies } from '../kind-policy.js';
@@ -98,7 +99,7 @@ class Collected {
     if (before && before.revision >= revision) return;
     if (entry.op === 'put') {
       const { group, resource } = parseKey(key);
-      const value = freezeObject(JSON.parse(entry.value) as KubeObject);
+      const value = freezeObject(parseJson(entry.value) as KubeObject);
       this.records.set(key, afterPut(before, key, value, revision, stamp, this.policies.policyOf(group, resource)));
     } else if (entry.op === 'merge') this.records.set(key, { ...decodeRecord(entry.record), revision });
     else if (before) this.records.set(key, afterDelete(before, revision, stamp));

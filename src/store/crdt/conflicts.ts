@@ -2,6 +2,7 @@
  * What a merge overrode, in words that outlive it: which field, the value that stands and those that do not, with who wrote
  * each of them, when, and on which side. Pure.
  */
+import { parseJson, stringifyJson } from '../../base/json.js';
 import type { FieldSet } from '../../api/apply/field-set.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ManagedFieldsEntry } from '../../api/types/meta-v1.js';
@@ -60,11 +61,11 @@ function locate(path: readonly string[], root: Layout) {
   const steps: string[] = [];
   for (const part of path) {
     if (layout.kind === 'list') {
-      const values = JSON.parse(part) as unknown[];
+      const values = parseJson(part) as unknown[];
       const keys = layout.keys.map((key, i) => [key, values[i]] as const).filter(([, value]) => value !== null);
       const sorted = keys.toSorted(([a], [b]) => (a < b ? -1 : 1));
       text += `[${keys.map(([key, value]) => `${key}=${String(value)}`).join(',')}]`;
-      steps.push(`k:${JSON.stringify(Object.fromEntries(sorted))}`);
+      steps.push(`k:${stringifyJson(Object.fromEntries(sorted))}`);
       layout = layout.item;
     } else {
       const key = unescaped(part);

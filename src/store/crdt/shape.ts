@@ -5,6 +5,7 @@
  *
  * `toShape` and `fromShape` are inverse for every value; pure.
  */
+import { parseJson, stringifyJson } from '../../base/json.js';
 import { isRecord } from '../../base/is-record.js';
 
 /** What of an OpenAPI schema matters here. */
@@ -90,9 +91,9 @@ export const unescaped = (key: string) => (key === PROTO ? '__proto__' : key);
 export function toShape(value: unknown, layout: Layout): Shaped {
   switch (layout.kind) {
     case 'leaf':
-      return JSON.stringify(value);
+      return stringifyJson(value);
     case 'map': {
-      if (!isRecord(value)) return JSON.stringify(value);
+      if (!isRecord(value)) return stringifyJson(value);
       const fields = Object.entries(value).filter(([, field]) => field !== undefined);
       return Object.fromEntries(
         fields.map(([key, field]) => [escaped(key), toShape(field, layout.fields.get(key) ?? layout.other)]),
@@ -101,35 +102,35 @@ export function toShape(value: unknown, layout: Layout): Shaped {
     case 'list':
       return listToShape(value, (item) => keyOfItem(item, layout.keys), layout.item);
     case 'set':
-      return listToShape(value, (item) => JSON.stringify(item), LEAF);
+      return listToShape(value, (item) => stringifyJson(item), LEAF);
   }
 }
 
 function keyOfItem(item: unknown, keys: readonly string[]): string | undefined {
-  return isRecord(item) ? JSON.stringify(keys.map((key) => item[key] ?? null)) : undefined;
+  return isRecord(item) ? stringifyJson(keys.map((key) => item[key] ?? null)) : undefined;
 }
 
 function listToShape(value: unknown, keyOf: (item: unknown) => string | undefined, item: Layout): Shaped {
-  if (!Array.isArray(value)) return JSON.stringify(value);
+  if (!Array.isArray(value)) return stringifyJson(value);
   const out: { [key: string]: Shaped } = {};
   const order: string[] = [];
   for (const entry of value) {
     const key = keyOf(entry);
     // Upstream allows duplicates in some such lists (env): then the list is kept whole.
-    if (key === undefined || key in out) return JSON.stringify(value);
+    if (key === undefined || key in out) return stringifyJson(value);
     out[key] = toShape(entry, item);
     order.push(key);
   }
-  out[ORDER] = JSON.stringify(order);
+  out[ORDER] = stringifyJson(order);
   return out;
 }
 
 /** The value back. Entries that the order does not name (added on the other side of a split) follow in key order. */
 export function fromShape(shaped: Shaped, layout: Layout): unknown {
-  if (typeof shaped === 'string') return JSON.parse(shaped) as unknown;
+  if (typeof shaped === 'string') return parseJson(shaped);
   if (layout.kind === 'list' || layout.kind === 'set') {
     const item = layout.kind === 'list' ? layout.item : LEAF;
-    const ordered = typeof shaped[ORDER] === 'string' ? (JSON.parse(shaped[ORDER]) as string[]) : [];
+    const ordered = typeof shaped[ORDER] === 'string' ? (parseJson(shaped[ORDER]) as string[]) : [];
     const present = ordered.filter((key) => Object.hasOwn(shaped, key));
     const rest = Object.keys(shaped).filter((key) => key !== ORDER && !ordered.includes(key));
     return [...present, ...rest.toSorted()].map((key) => fromShape(shaped[key] as Shaped, item));

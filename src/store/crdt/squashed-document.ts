@@ -1,6 +1,7 @@
 /**
  * What a document holds, as the shortest Automerge document, and back: without the engine. Deterministic.
  */
+import { parseJson, stringifyJson } from '../../base/json.js';
 import type { Stamp } from '../stamp.js';
 import type { MapOperation } from './document-format.js';
 import { readDocumentFile } from './document-reader.js';
@@ -44,7 +45,7 @@ export function squashed({ fields, context }: FieldTree): Uint8Array {
   for (const { operations } of changes) for (const operation of operations) operation.id = ++id;
   return writeDocument(changes, (digest) => {
     const base: Base = { context: [...context.values()], changes: changes.length, digest };
-    return JSON.stringify(base);
+    return stringifyJson(base);
   });
 }
 
@@ -52,7 +53,7 @@ type Numbered = { -readonly [name in keyof MapOperation]: MapOperation[name] };
 
 /** What the first change says, and which writes the document has seen. */
 export function seenBy(message: string | undefined, actors: readonly Stamp[]): Pick<ReadDocument, 'base' | 'context'> {
-  const base = message ? (JSON.parse(message) as Base) : undefined;
+  const base = message ? (parseJson(message) as Base) : undefined;
   return { base, context: contextOf([...(base?.context ?? []), ...actors]) };
 }
 

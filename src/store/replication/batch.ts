@@ -1,4 +1,5 @@
 /** Requests executed and waiting to go out in the next frame. Pure bookkeeping of the sequencer. */
+import { stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Entry, LoggedReply } from '../log-entry.js';
 import type { Revision, WriteReply } from '../object-store.js';
@@ -29,7 +30,7 @@ export function loggedReply(
   revision: Revision,
 ): LoggedReply {
   const shown = writes.find(({ object }) => object === reply.body);
-  const body = shown ? { bodyOf: shown.revision } : { body: JSON.stringify(reply.body ?? null) };
+  const body = shown ? { bodyOf: shown.revision } : { body: stringifyJson(reply.body ?? null) };
   const { code, warnings, annotations, majority } = reply;
   return {
     id,

@@ -6,6 +6,7 @@
  * A record's name is made of the values that met. So it is written once, however many peers of the other side bring the same.
  */
 import { hash } from 'node:crypto';
+import { stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Conflict } from '../crdt/conflicts.js';
 import { keyString, type ObjectKey, type WriteTransaction } from '../object-store.js';
@@ -50,7 +51,7 @@ export const CONFLICT_KIND = keyString(keyOf('')).slice(0, -2);
 /** Which side is whose depends on who merges whom, and is left out. */
 function nameOf(key: string, { path, kept, dropped }: Conflict): string {
   const values = [kept, ...dropped].map(({ value, atMs }) => [value ?? null, atMs ?? 0]);
-  return hash('sha256', JSON.stringify([key, path, values])).slice(0, 32);
+  return hash('sha256', stringifyJson([key, path, values])).slice(0, 32);
 }
 
 /** A status tells what is, and is told anew. */

@@ -5,6 +5,7 @@
  * An answer that left no trace in the log (a refusal, a write that changed nothing) is remembered here, as long as the
  * term lasts and up to a limit. Single-threaded: a request runs without yielding.
  */
+import { parseJson } from '../../base/json.js';
 import { forgetOldest } from '../../base/oldest-first.js';
 import { errorText } from '../../base/log.js';
 import { ApiError, internalError } from '../../api/errors.js';
@@ -99,7 +100,7 @@ export class Executions {
 
 function answerOf(logged: LoggedReply): Answer {
   const bodyOf = logged.bodyOf ?? null;
-  const body = logged.body === undefined ? undefined : (JSON.parse(logged.body) as unknown);
+  const body = logged.body === undefined ? undefined : parseJson(logged.body);
   const { code, warnings, annotations, majority, revision } = logged;
   const more = { ...(annotations ? { annotations } : {}), ...(majority ? { majority } : {}) };
   return { reply: { code, warnings, ...more, body }, bodyOf, revision };

@@ -2,6 +2,7 @@
  * What one replica holds: the log, the applied table, the answers already given, and their way to the disk. Knows nothing
  * of peers. Entries become visible (table, watches, waiters) when they are committed, in order.
  */
+import { parseJson } from '../../base/json.js';
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -438,7 +439,7 @@ export class ReplicaState {
 }
 
 function objectFrom(text: string): KubeObject {
-  const object = freezeObject(JSON.parse(text) as KubeObject);
+  const object = freezeObject(parseJson(text) as KubeObject);
   rememberText(object, text);
   return object;
 }

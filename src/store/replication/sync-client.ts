@@ -1,4 +1,5 @@
 /** The peer's side of a synchronisation; see `sync-server.ts` for the conversation. */
+import { stringifyJson } from '../../base/json.js';
 import { WorkSlices } from '../work-slices.js';
 import { differingLeaves, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
@@ -226,7 +227,7 @@ export class SyncClient {
     if (reply.bodyOf === undefined) return reply;
     const { bodyOf, ...rest } = reply;
     const object = this.view?.objectAt(bodyOf) ?? null;
-    return { ...rest, body: JSON.stringify(object) };
+    return { ...rest, body: stringifyJson(object) };
   }
 
   /** One piece after the other; while one is put in its place the next is on its way. */

@@ -48,7 +48,7 @@ export function versionsOfSet(uid: string | undefined, revisions: readonly Contr
   return revisions
     .filter(isOf(uid))
     .map(({ metadata, revision, data }) => ({
-      revision,
+      revision: Number(revision),
       template: (data as { spec?: { template?: PodTemplateSpec } } | undefined)?.spec?.template,
       at: metadata.creationTimestamp,
       cause: metadata.annotations?.[CAUSE],

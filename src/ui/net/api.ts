@@ -1,5 +1,6 @@
 /** Requests to the API as the user who signed in. */
 import { signal } from '@preact/signals';
+import { parseJson, stringifyJson } from '../../base/json.js';
 import type { PeerLink } from './peer-link.js';
 
 /** What a `Status` of the API says. */
@@ -70,7 +71,7 @@ export class Api {
         ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
         ...(body === undefined ? {} : { 'Content-Type': type ?? 'application/json' }),
       },
-      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
+      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : stringifyJson(body) }),
       ...(ended ? { signal: ended } : {}),
       ...PLAIN,
     });
@@ -95,7 +96,7 @@ export class Api {
   }
 
   async json<T>(path: string, ask?: Ask): Promise<T> {
-    return (await (await this.request(path, ask)).json()) as T;
+    return parseJson(await (await this.request(path, ask)).text()) as T;
   }
 }
 

@@ -1,5 +1,6 @@
 /** The objects of one kind as they are now: listed page by page, then followed by a watch, at whichever peer answers. */
 import { signal } from '@preact/signals';
+import { parseJson } from '../../base/json.js';
 import type { PageClock } from '../page-clock.js';
 import type { KubeObject } from '../../api/object.js';
 import { ApiFailure, type Api } from './api.js';
@@ -127,7 +128,7 @@ export class Collection<T extends KubeObject> {
     try {
       await eachLine(response, (line) => {
         if (line === '') return;
-        const { type, object } = JSON.parse(line) as WatchEvent<T>;
+        const { type, object } = parseJson(line) as WatchEvent<T>;
         if (type === 'ERROR') {
           const { code, reason, message } = object as unknown as ApiFailure;
           throw new ApiFailure(code, reason, message);

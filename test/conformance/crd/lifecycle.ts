@@ -46,26 +46,30 @@ async function watch(t: Context): Promise<void> {
   const custom = resource();
   const watching = await custom.watch();
   t.cleanup(() => Promise.resolve(watching.close()));
+  // Upstream's fixture carries the largest int64.
+  const num = { num1: 9_223_372_036_854_775_807n, num2: 1_000_000 };
   const object = (name: string) => ({
     apiVersion: custom.groupVersion,
     kind,
     metadata: { name },
     content: { key: 'value' },
+    num,
   });
   for (const name of ['name1', 'name2']) {
     await custom.create(object(name));
     const event = await watching.next();
-    assert.deepEqual([event.type, event.object.metadata.name], ['ADDED', name]);
+    assert.deepEqual([event.type, event.object.metadata.name, event.object.num], ['ADDED', name, num]);
   }
   for (const name of ['name1', 'name2']) {
     await custom.patch(name, { dummy: 'test' });
     const event = await watching.next();
     assert.deepEqual([event.type, event.object.metadata.name, event.object.dummy], ['MODIFIED', name, 'test']);
+    assert.deepEqual(event.object.num, num);
   }
   for (const name of ['name1', 'name2']) {
     await custom.delete(name);
     const event = await watching.next();
-    assert.deepEqual([event.type, event.object.metadata.name], ['DELETED', name]);
+    assert.deepEqual([event.type, event.object.metadata.name, event.object.num], ['DELETED', name, num]);
   }
 }
 

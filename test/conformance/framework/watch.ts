@@ -1,5 +1,6 @@
 /** One watch: its events in order, waited for with a time limit. */
 import type { IncomingMessage } from 'node:http';
+import { parseJson } from '../../../src/base/json.js';
 import { Refusal, type Api, type Call, type Json } from './http.js';
 
 export interface WatchEvent {
@@ -24,7 +25,7 @@ export class Watch {
     response.setEncoding('utf8').on('data', (chunk: string) => {
       const lines = (rest + chunk).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) if (line) this.events.push(JSON.parse(line) as WatchEvent);
+      for (const line of lines) if (line) this.events.push(parseJson(line) as WatchEvent);
       this.wake();
     });
     const end = () => {
@@ -105,7 +106,7 @@ export class Watch {
 
 function tryParse(text: string): Json {
   try {
-    return JSON.parse(text);
+    return parseJson(text);
   } catch {
     return undefined;
   }

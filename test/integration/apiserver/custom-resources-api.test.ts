@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { parseJson, stringifyJson } from '../../../src/base/json.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { ServiceGroup } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -37,11 +38,11 @@ describe('custom resources over HTTP', function () {
     const response = await fetch(`${cluster.url}${path}`, {
       method,
       headers: { 'content-type': 'application/json', ...headers },
-      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
+      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : stringifyJson(body) }),
     });
     const text = await response.text();
     const isJson = response.headers.get('content-type')?.includes('json');
-    return { code: response.status, body: isJson ? JSON.parse(text) : text, warning: response.headers.get('warning') };
+    return { code: response.status, body: isJson ? parseJson(text) : text, warning: response.headers.get('warning') };
   }
   const version = (name: string, spec: object, more: object = {}) => ({
     name,
@@ -340,19 +341,45 @@ describe('custom resources over HTTP', function () {
     for (const i of [0, 99]) assert.equal((await ask('GET', `/apis/many${i}.example.com/v1/things`)).code, 200);
   });
 
-  it('refuses integers that would come out changed, but for the nanoseconds of snapshots', async () => {
-    const store = async (group: string) => {
-      const versions = [version('v1', { type: 'object', properties: { time: { type: 'integer' } } })];
-      const spec = { group, scope: 'Cluster', names: { kind: 'Moment', plural: 'moments' }, versions };
-      const metadata = { name: `moments.${group}`, annotations: { 'api-approved.kubernetes.io': 'unapproved' } };
-      await cluster.client.create<KubeObject>(DEFINITIONS, { metadata, spec });
-      const text = `{"apiVersion":"${group}/v1","kind":"Moment","metadata":{"name":"m"},"spec":{"time":1798224946230898064}}`;
-      return ask('POST', `/apis/${group}/v1/moments`, text);
+  it('keeps every int64 exact through writes, patches, apply, validation and tables', async () => {
+    const MAX = 2n ** 63n - 1n;
+    const id = { type: 'integer', format: 'int64' };
+    const properties = {
+      id,
+      even: { ...id, multipleOf: 2 },
+      fixed: { ...id, default: MAX - 2n, enum: [MAX - 2n] },
+      ids: { type: 'array', items: id, maxItems: 10, 'x-kubernetes-list-type': 'set' },
     };
-    assert.match((await store('exact.example.com')).body.message, /1798224946230898064 cannot be kept exactly/);
-    const { code, body } = await store('snapshot.storage.k8s.io');
-    assert.equal(code, 201);
-    assert.equal(Math.round(body.spec.time / 1e6), 1_798_224_946_231);
+    const rules = [{ rule: 'self.id != 9223372036854775806', message: 'reserved' }];
+    const columns = { additionalPrinterColumns: [{ name: 'Id', type: 'integer', jsonPath: '.spec.id' }] };
+    const spec = { type: 'object', properties, 'x-kubernetes-validations': rules };
+    const { path, object } = await define([version('v1', spec, columns)]);
+    const patch = (type: string, body: unknown) =>
+      ask('PATCH', `${path('v1')}/a?fieldManager=m`, body, { 'content-type': `application/${type}` });
+
+    const created = await ask('POST', path('v1'), object('a', { id: MAX, ids: [MAX, MAX - 1n] }));
+    assert.deepEqual(created.body.spec, { id: MAX, ids: [MAX, MAX - 1n], fixed: MAX - 2n });
+    assert.match((await patch('merge-patch+json', { spec: { id: MAX - 1n } })).body.message, /reserved/);
+    assert.match((await patch('merge-patch+json', { spec: { even: MAX } })).body.message, /5807.*multiple of 2/);
+    assert.match((await patch('merge-patch+json', { spec: { fixed: MAX } })).body.message, /Unsupported value/);
+    assert.equal((await patch('json-patch+json', [{ op: 'test', path: '/spec/id', value: MAX - 1n }])).code, 422);
+    const copied = await patch('json-patch+json', [{ op: 'copy', from: '/spec/ids/1', path: '/spec/even' }]);
+    assert.equal(copied.body.spec.even, MAX - 1n);
+    const applied = await patch('apply-patch+yaml', object('a', { ids: [-MAX] }));
+    assert.deepEqual(new Set(applied.body.spec.ids), new Set([MAX, MAX - 1n, -MAX]));
+    assert.deepEqual((await ask('GET', path('v1'))).body.items[0].spec, applied.body.spec);
+    const table = await ask('GET', path('v1'), undefined, { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' });
+    assert.deepEqual(table.body.rows[0].cells, ['a', MAX]);
+  });
+
+  it('scales an object that has no replicas yet', async () => {
+    const scale = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
+    const spec = { type: 'object', properties: { replicas: { type: 'integer' } } };
+    const { path, object } = await define([version('v1', spec, { subresources: { scale } })]);
+    await ask('POST', path('v1'), object('a', {}));
+    const headers = { 'content-type': 'application/merge-patch+json' };
+    assert.equal((await ask('PATCH', `${path('v1')}/a/scale`, { spec: { replicas: 2 } }, headers)).code, 200);
+    assert.deepEqual((await ask('GET', `${path('v1')}/a`)).body.spec, { replicas: 2 });
   });
 });
 

@@ -22,18 +22,13 @@ describe('request bodies', () => {
     assert.deepEqual(strictFindings(yaml, ['unknown field "b"']), [...yaml.duplicates, 'unknown field "b"']);
   });
 
-  it('tell an integer that a JavaScript number would change', () => {
-    const text = '"9007199254740993 \\" 9007199254740993"';
-    const inexact = (body: string) => [parseJsonBody(body).inexact, parseYamlBody(` ${body}`).inexact];
-    const id = '9007199254740993';
-    assert.deepEqual(inexact(`{"a": ${text}, "b": [9007199254740992, 1.2345678901234567890, -${id}]}`), [
-      `-${id}`,
-      `-${id}`,
-    ]);
-    assert.deepEqual(inexact(`{"a": ${text}, "b": 90071992547409920}`), [undefined, undefined]);
-    assert.equal(parseJsonBody(`{"a": ${'9'.repeat(400)}}`).inexact?.length, 400);
-    // What is served can be sent back.
-    assert.deepEqual(inexact(JSON.stringify({ nanoseconds: 1_798_224_946_231 * 1e6 })), [undefined, undefined]);
+  it('keep 64-bit integers exact in JSON and YAML', () => {
+    const body = '{"a": "9007199254740993", "b": [9007199254740992, -9007199254740993, 9223372036854775807]}';
+    const value = { a: '9007199254740993', b: [9_007_199_254_740_992, -9_007_199_254_740_993n, 2n ** 63n - 1n] };
+    assert.deepEqual(parseJsonBody(body).value, value);
+    assert.deepEqual(parseYamlBody(` ${body}`).value, value);
+    const forms = '[0x7fffffffffffffff, +9_223_372_036_854_775_807, 0777777777777777777777, 1.0e+19]';
+    assert.deepEqual(parseYamlBody(forms).value, [2n ** 63n - 1n, 2n ** 63n - 1n, 2n ** 63n - 1n, 1e19]);
   });
 
   it('find nothing in any value that has no duplicates', () => {

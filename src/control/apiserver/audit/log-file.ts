@@ -1,6 +1,7 @@
 /** The audit log as a file of JSON lines that is rotated by size and whose old parts are removed by number. */
 import { basename, dirname } from 'node:path';
 import { createStream, type RotatingFileStream } from 'rotating-file-stream';
+import { stringifyJson } from '../../../base/json.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Counter, Metrics } from '../../../base/metrics.js';
@@ -59,7 +60,7 @@ export class AuditFile implements AuditSink, Service {
   }
 
   write(event: AuditEvent): void {
-    const line = `${JSON.stringify(event)}\n`;
+    const line = `${stringifyJson(event)}\n`;
     if (this.options.path === '-') {
       process.stdout.write(line);
       return;

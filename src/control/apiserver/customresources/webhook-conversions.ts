@@ -5,6 +5,7 @@
  * belongs to is told by the object's content, so that a write that lost a race misses its answer and asks again.
  */
 import { createHash } from 'node:crypto';
+import { parseJson, stringifyJson } from '../../../base/json.js';
 import { uuid, type Random } from '../../../base/random.js';
 import type { RemoteConversion } from '../../../api/conversion/conversion.js';
 import { ApiError, internalError, type Status } from '../../../api/errors.js';
@@ -50,18 +51,18 @@ interface Missing {
 /** The refusal of a write that needs an answer of a conversion webhook. */
 export const missingConversion = (missing: Missing) =>
   new ApiError(409, 'Conflict', 'the object must be converted first', {
-    causes: [{ reason: MISSING, message: JSON.stringify(missing) }],
+    causes: [{ reason: MISSING, message: stringifyJson(missing) }],
   });
 
 function missingIn(status: Partial<Status> | undefined): Missing | undefined {
   const cause = status?.details?.causes?.find(({ reason }) => reason === MISSING);
-  return cause?.message === undefined ? undefined : (JSON.parse(cause.message) as Missing);
+  return cause?.message === undefined ? undefined : (parseJson(cause.message) as Missing);
 }
 
 /** What a conversion depends on: all but the metadata that no webhook changes. */
 export function conversionKey(object: KubeObject, to: string): string {
   const { metadata, ...rest } = object;
-  const text = JSON.stringify([to, rest, metadata.labels ?? null, metadata.annotations ?? null]);
+  const text = stringifyJson([to, rest, metadata.labels ?? null, metadata.annotations ?? null]);
   return createHash('sha256').update(text).digest('base64');
 }
 

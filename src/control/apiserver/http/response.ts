@@ -1,6 +1,7 @@
 /** Writing answers. */
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
+import { stringifyJson } from '../../../base/json.js';
 import { ApiError, internalError, PageNotFound } from '../../../api/errors.js';
 import { FORMATS, type Format } from '../reads/formats.js';
 import { isGone, sendWhole, type ApiRequest, type ApiResponse } from './exchange.js';
@@ -88,7 +89,7 @@ export function sendJson(
   value: unknown,
   options: SendOptions = {},
 ): Promise<void> {
-  return sendBytes(request, response, code, Buffer.from(JSON.stringify(value)), options);
+  return sendBytes(request, response, code, Buffer.from(stringifyJson(value)), options);
 }
 
 /** An object with its `apiVersion` and `kind` in the format that has been agreed upon. */

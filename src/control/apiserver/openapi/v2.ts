@@ -1,5 +1,6 @@
 /** OpenAPI v2 as JSON, and in the protobuf encoding that kubectl up to 1.28 insists on. */
 import type protobuf from 'protobufjs';
+import { stringifyJson } from '../../../base/json.js';
 import { v2Schema } from '../../../api/customresources/published-schema.js';
 import { protobufLibrary } from '../../../api/protobuf/library.js';
 import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
@@ -70,7 +71,7 @@ const extensions = (source: object): Message[] =>
   Object.entries(source)
     .filter(([key]) => key.startsWith('x-'))
     // JSON is YAML.
-    .map(([key, value]) => named(key, { yaml: JSON.stringify(value) }));
+    .map(([key, value]) => named(key, { yaml: stringifyJson(value) }));
 
 function schemaMessage(schema: Message): Message {
   const { properties, items, additionalProperties, type } = schema;
@@ -80,7 +81,7 @@ function schemaMessage(schema: Message): Message {
     ...(schema['format'] === undefined ? {} : { format: schema['format'] }),
     ...(schema['description'] === undefined ? {} : { description: schema['description'] }),
     ...(schema['required'] === undefined ? {} : { required: schema['required'] }),
-    ...(enumeration === undefined ? {} : { enum: enumeration.map((value) => ({ yaml: JSON.stringify(value) })) }),
+    ...(enumeration === undefined ? {} : { enum: enumeration.map((value) => ({ yaml: stringifyJson(value) })) }),
     ...(typeof type === 'string' ? { type: { value: [type] } } : {}),
     ...(items === undefined ? {} : { items: { schema: [schemaMessage(items as Message)] } }),
     ...(properties === undefined
@@ -154,7 +155,7 @@ function encodeDocument({ paths, definitions }: Document, head: object): Buffer 
 }
 
 /** The entries of an object without the braces. */
-const entriesText = (record: object) => JSON.stringify(record).slice(1, -1);
+const entriesText = (record: object) => stringifyJson(record).slice(1, -1);
 const joinTexts = (parts: readonly string[]) => parts.filter((part) => part !== '').join(',');
 
 /**

@@ -1,5 +1,6 @@
 /** OpenAPI v3: an index, and a document per group and version with the schemas it reaches. */
 import { createHash } from 'node:crypto';
+import { stringifyJson } from '../../../base/json.js';
 import { PageNotFound } from '../../../api/errors.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { ShownGroups } from '../discovery/discovery.js';
@@ -115,7 +116,7 @@ export class OpenApiV3 {
     const known = this.documents.get(path);
     if (known?.generation === generation) return known;
     this.documents.delete(path);
-    const bytes = Buffer.from(JSON.stringify(this.build(group, version)));
+    const bytes = Buffer.from(stringifyJson(this.build(group, version)));
     const hash = createHash('sha256').update(bytes).digest('hex').slice(0, 32).toUpperCase();
     const built = { bytes, hash, generation };
     this.documents.set(path, built);

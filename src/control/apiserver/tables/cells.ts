@@ -2,7 +2,7 @@
 import type { DeepReadonly, KubeObject, LabelSelector } from '../../../api/object.js';
 
 /** Null: nothing to show. */
-export type Cell = string | number | boolean | null;
+export type Cell = string | number | bigint | boolean | null;
 
 export interface CellContext {
   readonly object: KubeObject;

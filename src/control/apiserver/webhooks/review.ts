@@ -1,4 +1,5 @@
 /** AdmissionReview: the request sent to a webhook, and what its answer says. */
+import { parseJson } from '../../../base/json.js';
 import { ApiError, badRequest, internalError, type Status, type StatusReason } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { MatchedRequest, ResourceVersion } from '../../../security/admission/policy/matching.js';
@@ -150,7 +151,7 @@ function patchOf({ patch, patchType }: AnswerFields, version: string, mutating: 
     throw new InvalidAnswer(`webhook returned invalid response.patchType of ${JSON.stringify(patchType)}`);
   }
   try {
-    return JSON.parse(Buffer.from(patch, 'base64').toString()) as unknown;
+    return parseJson(Buffer.from(patch, 'base64').toString());
   } catch (error) {
     throw new InvalidAnswer('webhook returned a patch that is not JSON', { cause: error });
   }

@@ -4,6 +4,7 @@
  */
 import { Agent, request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';
+import { parseJson, stringifyJson } from '../../../base/json.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { traceHeaders } from '../../../base/tracing.js';
@@ -77,10 +78,10 @@ export class WebhookClient implements Service {
       throw new WebhookCallError(error instanceof Error ? error.message : String(error), { cause: error });
     }
     const prefix = `Post "${target.shown}": `;
-    const { status, text } = await this.exchange(target, config.caBundle, JSON.stringify(body), timeoutMs, prefix);
+    const { status, text } = await this.exchange(target, config.caBundle, stringifyJson(body), timeoutMs, prefix);
     if (status < 200 || status > 299) throw new WebhookCallError(statusText(status, text));
     try {
-      return JSON.parse(text) as unknown;
+      return parseJson(text);
     } catch (error) {
       const why = error instanceof Error ? error.message : '';
       throw new WebhookCallError(`couldn't get version/kind; json parse error: ${why}`, { cause: error });

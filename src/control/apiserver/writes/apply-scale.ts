@@ -44,7 +44,7 @@ export function applyToScale(
   present: KubeObject,
 ): { readonly object: KubeObject; readonly managers: Managers } {
   const { info } = context;
-  const live = toScale(info, present);
+  const live = toScale(info, present, 0);
   const replicas = replicasOf(info, present, live);
   const entries = managersOf(present);
   const scaleVersion = apiVersionOf(kind);

@@ -10,7 +10,7 @@ import { ApiError, badRequest, conflict, invalid } from '../../../api/errors.js'
 import type { KubeObject } from '../../../api/object.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { KindInfo } from '../../../api/schema/registry.js';
-import { requireExact, type WriteContext } from './context.js';
+import { type WriteContext } from './context.js';
 import { managerOf, managersOf, versionsOf } from './ownership.js';
 import { isRecord } from '../../../base/is-record.js';
 
@@ -21,7 +21,7 @@ export interface AppliedObject {
 }
 
 /** The applied configuration, checked to be of the kind at hand. */
-export function configurationOf({ request, deps, info, warnings }: WriteContext, kind: KindInfo): KubeObject {
+export function configurationOf({ request, deps, warnings }: WriteContext, kind: KindInfo): KubeObject {
   if (request.fieldManager === '') {
     throw invalid({ group: 'meta.k8s.io', kind: 'PatchOptions' }, '', [
       { type: 'FieldValueRequired', field: 'fieldManager', message: 'Required value: is required for apply patch' },
@@ -38,7 +38,6 @@ export function configurationOf({ request, deps, info, warnings }: WriteContext,
       }
       throw error;
     }
-    requireExact(info, body);
     config = body.value;
     if (body.duplicates.length > 0) {
       if (request.fieldValidation === 'Strict') {

@@ -108,8 +108,6 @@ function parsed(context: WriteContext, info: KindInfo): ReturnType<typeof bodyOf
   }
 }
 
-const SNAPSHOT_GROUPS = new Set(['snapshot.storage.k8s.io', 'groupsnapshot.storage.k8s.io']);
-
 const SUMMARY_BYTES = 30;
 const OPENING_BRACE = 0x7b;
 
@@ -117,21 +115,6 @@ function summaryOf(data: Uint8Array): string {
   const rest = data.length > SUMMARY_BYTES ? ' ...' : '';
   const start = Buffer.from(data.subarray(0, SUMMARY_BYTES));
   return `${data[0] === OPENING_BRACE ? start.toString() : start.toString('hex')}${rest}`;
-}
-
-/**
- * Custom resources may hold any integer, and everything here holds numbers as JavaScript does. One that would come out changed is
- * refused: an identifier that is off by one does harm later, and where nobody looks. The only such integer of snapshots is
- * a time in nanoseconds, which drivers' sidecars cannot write otherwise: it is rounded, by less than a microsecond.
- */
-export function requireExact(
-  { custom, group }: Pick<ResourceInfo, 'custom' | 'group'>,
-  { inexact }: Pick<ParsedBody, 'inexact'>,
-): void {
-  if (!custom || inexact === undefined || SNAPSHOT_GROUPS.has(group)) return;
-  throw badRequest(
-    `the integer ${inexact} cannot be kept exactly: beyond ±${Number.MAX_SAFE_INTEGER} write it as a text, or round it`,
-  );
 }
 
 /** Decodes the body as an object of `info`'s kind. The result belongs to the caller. */
@@ -143,7 +126,6 @@ export function decodeBody(context: WriteContext, info: KindInfo = context.info)
     );
   }
   requireKind(info, body.value as Record<string, unknown>);
-  requireExact(context.info, body);
   const { fieldValidation } = context.request;
   if (fieldValidation === 'Ignore') return decodeObject(info, body.value, 'Ignore').object;
   const { object, warnings } = decodeObject(info, body.value, 'Warn');

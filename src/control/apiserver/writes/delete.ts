@@ -59,7 +59,8 @@ export function deleteParameters(value: unknown): DeleteParameters {
     throw badRequest(`decoded object cannot be converted to DeleteOptions: ${kind}`);
   }
   const preconditions = (input['preconditions'] ?? {}) as Record<string, unknown>;
-  const grace = input['gracePeriodSeconds'];
+  const sent = input['gracePeriodSeconds'];
+  const grace = typeof sent === 'bigint' ? Number(sent) : sent;
   if (grace !== undefined && grace !== null && !Number.isInteger(grace)) {
     throw badRequest('DeleteOptions: gracePeriodSeconds must be an integer');
   }
@@ -124,13 +125,16 @@ export function checkPreconditions(
   }
 }
 
+/** The longest duration of Go, 292 years. A later `deletionTimestamp` could leave the range that clients parse. */
+const MAX_GRACE_SECONDS = 9_223_372_036;
+
 /** Seconds that the object is given to end by itself: only pods that a node runs have any. */
 function graceOf(info: ResourceInfo, object: KubeObject, requested: number | undefined): number {
   if (info.group !== '' || info.resource !== 'pods') return 0;
   const pod = object as Pod;
   if (!pod.spec?.nodeName || pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed') return 0;
-  const grace = requested ?? pod.spec.terminationGracePeriodSeconds ?? 30;
-  return grace < 0 ? 1 : grace;
+  const grace = requested ?? Number(pod.spec.terminationGracePeriodSeconds ?? 30);
+  return grace < 0 ? 1 : Math.min(grace, MAX_GRACE_SECONDS);
 }
 
 function finalizersAfter(

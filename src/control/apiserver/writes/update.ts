@@ -1,4 +1,5 @@
 /** PUT and PATCH, of objects and of their `status`, `scale`, `finalize` and other object-shaped subresources. */
+import { stringifyJson } from '../../../base/json.js';
 import { sameJson } from '../../../base/same-json.js';
 import { parseJsonBody, parseYamlBody } from '../../../api/body.js';
 import {
@@ -27,15 +28,7 @@ import { warningsFor } from '../../../api/warnings/warnings.js';
 import { validateScale, validateUpdate } from '../../../api/validation/validate.js';
 import { configurationOf, applyToObject } from './apply.js';
 import { applyToScale } from './apply-scale.js';
-import {
-  attributesOf,
-  checkPlace,
-  decodeBody,
-  keyOf,
-  requireExact,
-  type Outcome,
-  type WriteContext,
-} from './context.js';
+import { attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
 import { storeNew } from './create.js';
 import { finishDeletion, isRemovable } from './delete.js';
 import { creatableOnUpdate, requiresRevision } from './kind-rules.js';
@@ -50,7 +43,7 @@ function requirePresent({ transaction, info, request }: WriteContext): KubeObjec
 
 /** What the object looks like through the addressed subresource. */
 function viewOf({ request, info }: WriteContext, present: KubeObject): KubeObject {
-  return request.subresource === 'scale' ? toScale(info, present) : present;
+  return request.subresource === 'scale' ? toScale(info, present, 0) : present;
 }
 
 /** The kind of the body: that of the subresource. */
@@ -173,13 +166,11 @@ export function updateObject(context: WriteContext): Outcome {
 const PATCH_MEDIA_TYPES =
   'application/json-patch+json, application/merge-patch+json, application/strategic-merge-patch+json, application/apply-patch+yaml';
 
-function patchBody({ request, deps, info }: WriteContext): unknown {
+function patchBody({ request, deps }: WriteContext): unknown {
   if (request.object !== undefined) return request.object;
   const body = request.body ?? new Uint8Array();
   const parse = request.contentType.includes('yaml') ? parseYamlBody : parseJsonBody;
-  const parsed = parse(body, deps.bodyLimits);
-  requireExact(info, parsed);
-  return parsed.value;
+  return parse(body, deps.bodyLimits).value;
 }
 
 function patched(context: WriteContext, kind: KindInfo, view: KubeObject, patch: unknown): unknown {
@@ -232,7 +223,7 @@ function decodePatched(context: WriteContext, kind: KindInfo, result: object, pa
   const isStrategic = request.patch === 'strategic';
   const refuse = (why: string) => {
     // A strategic merge is never a text on its way.
-    const shown = isStrategic ? goPlain(patch) : JSON.stringify(result);
+    const shown = isStrategic ? goPlain(patch) : stringifyJson(result);
     const message = `Invalid value: ${JSON.stringify(shown)}: ${why}`;
     return invalid({ group: '', kind: '' }, '', [{ type: 'FieldValueInvalid', field: 'patch', message }]);
   };

@@ -2,6 +2,7 @@
  * The ControllerRevisions of an object with a pod template: one for each template it had, numbered in the order in which they
  * were last the newest. A template that comes back gets its old revision, with a new number. Used by StatefulSets and DaemonSets.
  */
+import { exactInteger, jsonInteger } from '../../../base/json.js';
 import { compareText } from '../../../base/text-order.js';
 import { conflict, isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, type KubeObject } from '../../../api/object.js';
@@ -48,7 +49,7 @@ const isOf = (revision: ControllerRevision, template: PodTemplateSpec | undefine
 /** Oldest first; ties by age and name, so that the order is the same on every peer. */
 export function byNumber(a: ControllerRevision, b: ControllerRevision): number {
   return (
-    a.revision - b.revision ||
+    Number(exactInteger(a.revision) - exactInteger(b.revision)) ||
     compareText(a.metadata.creationTimestamp, b.metadata.creationTimestamp) ||
     compareText(a.metadata.name, b.metadata.name)
   );
@@ -103,7 +104,7 @@ export class RevisionHistory {
     const same = all.filter((revision) => isOf(revision, owner.spec?.template));
     const present = same.at(-1);
     if (present && present === newest) return { all, update: present, same, collisionCount: collisions };
-    const number = (newest?.revision ?? 0) + 1;
+    const number = jsonInteger(exactInteger(newest?.revision ?? 0) + 1n);
     if (present) {
       const update = await this.deps.client.update<ControllerRevision>(CONTROLLERREVISIONS, {
         ...present,
@@ -122,7 +123,7 @@ export class RevisionHistory {
     return { all: [...all, update], update, same: [update], collisionCount };
   }
 
-  private async create(owner: TemplateOwner, selects: LabelMatcher, number: number, collisions: number) {
+  private async create(owner: TemplateOwner, selects: LabelMatcher, number: number | bigint, collisions: number) {
     const { namespace = '', name: ownerName = '', annotations } = owner.metadata;
     const template = owner.spec?.template;
     for (let collisionCount = collisions; ; collisionCount++) {

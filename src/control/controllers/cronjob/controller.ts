@@ -156,7 +156,7 @@ class Run {
     }
     if (scheduledMs === undefined) return nextInMs;
     const { startingDeadlineSeconds } = spec;
-    if (startingDeadlineSeconds !== undefined && scheduledMs + startingDeadlineSeconds * 1000 < this.nowMs) {
+    if (startingDeadlineSeconds !== undefined && scheduledMs + Number(startingDeadlineSeconds) * 1000 < this.nowMs) {
       this.event('Warning', 'MissSchedule', `Missed scheduled time to start a job: ${rfc1123z(scheduledMs)}`);
       return nextInMs;
     }

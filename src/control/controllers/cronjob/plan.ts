@@ -38,7 +38,7 @@ export function dueRun({ metadata, spec, status }: DeepReadonly<CronJob>, schedu
   const since = status?.lastScheduleTime ?? metadata.creationTimestamp;
   let earliest = since === undefined ? nowMs : Date.parse(since);
   if (spec?.startingDeadlineSeconds !== undefined) {
-    earliest = Math.max(earliest, nowMs - spec.startingDeadlineSeconds * 1000);
+    earliest = Math.max(earliest, nowMs - Number(spec.startingDeadlineSeconds) * 1000);
   }
   const { newest, missed } = newestRun(schedule, earliest, nowMs);
   const next = schedule.next(newest ?? earliest);

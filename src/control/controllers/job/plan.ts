@@ -70,7 +70,7 @@ export function deadlineInMs(job: ReadonlyJob, nowMs: number): number | undefine
   const seconds = job.spec?.activeDeadlineSeconds;
   const start = job.status?.startTime;
   if (seconds === undefined || start === undefined || isSuspended(job)) return undefined;
-  return Math.max(0, Date.parse(start) + seconds * 1000 - nowMs);
+  return Math.max(0, Date.parse(start) + Number(seconds) * 1000 - nowMs);
 }
 
 export const COMPLETED: Verdict = {

@@ -32,7 +32,7 @@ export function evictionMs(
     const since = isTakenBack(noted, nowMs) ? seenMs : noted;
     for (const { tolerationSeconds } of matching) {
       if (tolerationSeconds === undefined) continue;
-      const end = tolerationSeconds <= 0 ? -Infinity : since + tolerationSeconds * 1000;
+      const end = tolerationSeconds <= 0 ? -Infinity : since + Number(tolerationSeconds) * 1000;
       due = Math.min(due ?? end, end);
     }
   }

@@ -178,7 +178,7 @@ function statusFrom({ metadata, status = {} }: VolumeSnapshotContent): NonNullab
     readyToUse,
     ...(creationTime === undefined
       ? {}
-      : { creationTime: `${new Date(creationTime / 1e6).toISOString().slice(0, 19)}Z` }),
+      : { creationTime: `${new Date(Number(creationTime) / 1e6).toISOString().slice(0, 19)}Z` }),
     ...(restoreSize === undefined ? {} : { restoreSize: Quantity.of(restoreSize, 'BinarySI').toString() }),
     ...(error ? { error } : {}),
   };

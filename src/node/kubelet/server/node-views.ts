@@ -1,5 +1,6 @@
 /** What else a kubelet shows of itself and its node: figures for Prometheus, what runs, and its settings. */
 import type { ServerResponse } from 'node:http';
+import { stringifyJson } from '../../../base/json.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { cadvisorMetrics } from './cadvisor.js';
@@ -22,7 +23,7 @@ export interface NodeViewDeps {
 
 type View = (deps: NodeViewDeps) => Promise<readonly [contentType: string, text: string]>;
 
-const json = (value: unknown) => Promise.resolve(['application/json', JSON.stringify(value)] as const);
+const json = (value: unknown) => Promise.resolve(['application/json', stringifyJson(value)] as const);
 
 function containersByState({ pods }: NodeViewDeps): Map<string, number> {
   const counts = new Map<string, number>();

@@ -58,7 +58,7 @@ async function fromSnapshot(client: Client, claim: PersistentVolumeClaim, snapsh
   if (content.spec.driver !== SKEIN_DRIVER) {
     throw refuse(`snapshot ${snapshot.metadata.name} was taken by ${content.spec.driver}, not by ${SKEIN_DRIVER}`);
   }
-  checkSize(claim, content.status?.restoreSize ?? 0, 'snapshot');
+  checkSize(claim, Number(content.status?.restoreSize ?? 0), 'snapshot');
   return { snapshot: content.status?.snapshotHandle ?? named, homes: homesOfSnapshot(content) };
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import protobuf from 'protobufjs';
 import { decodeProtobufBody } from '../../../../src/api/protobuf/decode.js';
+import { encodeProtobuf } from '../../../../src/api/protobuf/encode.js';
 import { parseBody } from '../../../../src/api/body.js';
 import { loadData } from '../../../../src/api/schema/data.js';
 
@@ -16,6 +17,17 @@ function encode(apiVersion: string, kind: string, typeName: string, message: obj
 }
 
 describe('protobuf bodies', () => {
+  it('keep 64-bit integers exact in both directions', () => {
+    for (const revision of [2n ** 63n - 1n, -(2n ** 63n), 2n ** 53n + 1n, 9_223_372_036_854_775_000, 7]) {
+      const body = encode('apps/v1', 'ControllerRevision', 'k8s.io.api.apps.v1.ControllerRevision', {
+        revision: String(revision),
+      });
+      const decoded = decodeProtobufBody(body) as { revision: unknown };
+      assert.equal(decoded.revision, revision);
+      assert.equal((decodeProtobufBody(encodeProtobuf(decoded)!) as typeof decoded).revision, revision);
+    }
+  });
+
   it('become the JSON that kubectl would have sent', () => {
     const body = encode('apps/v1', 'Deployment', 'k8s.io.api.apps.v1.Deployment', {
       metadata: {

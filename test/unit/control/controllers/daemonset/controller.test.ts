@@ -167,7 +167,7 @@ describe('DaemonSet controller', () => {
     assert.ok(![...before].some((uid) => after.has(uid)));
     const revisions = h.client.all<ControllerRevision>(CONTROLLERREVISIONS).map(({ revision }) => revision);
     assert.deepEqual(
-      revisions.toSorted((a, b) => a - b),
+      revisions.map(Number).toSorted((a, b) => a - b),
       [1, 3, 4],
     );
   });

@@ -30,7 +30,7 @@ const podOf = (h: Harness, name: string) => h.client.get<Pod>(PODS, 'ns', name);
 const setOf = (h: Harness) => h.client.get<StatefulSet>(STATEFULSETS, 'ns', 'web');
 const patch = (h: Harness, spec: object) => h.client.patch(STATEFULSETS, 'ns', 'web', 'merge', { spec });
 const revisionsOf = (h: Harness) =>
-  h.client.all<ControllerRevision>(CONTROLLERREVISIONS).toSorted((a, b) => a.revision - b.revision);
+  h.client.all<ControllerRevision>(CONTROLLERREVISIONS).toSorted((a, b) => Number(a.revision) - Number(b.revision));
 const imageOf = ({ spec }: Pod) => spec?.containers[0]?.image;
 
 /** Ends what is being deleted and runs what is not, until nothing changes any more. Returns the order of deletions. */
