@@ -3,7 +3,7 @@ import { readFile, statfs } from 'node:fs/promises';
 import type { Command } from '../host/command.js';
 import { NODES } from '../api/resource.js';
 import { createEventRecorder } from '../client/event-recorder.js';
-import { BroughtImages } from '../node/images/brought-images.js';
+import { ManagedImages } from '../node/images/managed-images.js';
 import { ImageCollector } from '../node/images/image-collector.js';
 import type { PeerImages } from '../node/images/peer-images.js';
 import { EvictionManager } from '../node/kubelet/eviction/eviction-manager.js';
@@ -34,7 +34,7 @@ export interface EvictionSettings {
 export interface Eviction {
   readonly manager: EvictionManager;
   readonly collector: ImageCollector;
-  readonly brought: BroughtImages;
+  readonly managed: ManagedImages;
   /** The kubelet asks the manager whether to admit a pod, so it is created later and given here before either starts. */
   readonly manage: (kubelet: ManagedKubelet) => void;
   readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
@@ -49,13 +49,13 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
   const nodeEvent = (reason: string, message: string) =>
     events.event(nodeReference(nodeName), 'Warning', reason, message);
-  const brought = new BroughtImages(config.dataDir);
+  const managed = new ManagedImages(config.dataDir);
   const room = () => imageRoom(runtime);
   const collector = new ImageCollector(
     {
       ...deps,
       runtime,
-      brought,
+      managed,
       room,
       nodeEvent,
       keptElsewhere: (image) => keptElsewhere(parts.peers, image, server()),
@@ -84,7 +84,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       pids: conditions.has('PIDPressure'),
     });
   };
-  return { manager, collector, brought, pressure, manage: (given) => void (kubelet = given) };
+  return { manager, collector, managed, pressure, manage: (given) => void (kubelet = given) };
 }
 
 /**

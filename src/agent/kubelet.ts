@@ -9,7 +9,7 @@ import type { Node } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import type { Informer } from '../client/informer.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
-import type { BroughtImages } from '../node/images/brought-images.js';
+import type { ManagedImages } from '../node/images/managed-images.js';
 import { ImageManager } from '../node/images/image-manager.js';
 import type { PeerImages } from '../node/images/peer-images.js';
 import { Kubelet, type KubeletDeps } from '../node/kubelet/kubelet.js';
@@ -36,7 +36,7 @@ export interface NodeKubeletDeps extends NodeDeps, Pick<KubeletDeps, 'claims' | 
   /** Absent: images come from registries only. */
   readonly peers?: PeerImages;
   /** Remembers which images this node brought to its engine. */
-  readonly brought?: BroughtImages;
+  readonly managed?: ManagedImages;
   /** Undefined while the pod network works, else why it does not. */
   readonly networkProblem?: () => string | undefined;
 }

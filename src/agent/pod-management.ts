@@ -48,7 +48,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       machine,
       nodes,
       peers,
-      brought: eviction.brought,
+      managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,
       ...(proxy.slices ? { farewell: new Farewell(deps.clock, proxy.slices) } : {}),

@@ -1,8 +1,11 @@
 /** What skein made in the machine's container engine. What others made, and the engine itself, stay. */
 import { createReadStream, existsSync } from 'node:fs';
+import type { ContainerInfo } from 'dockerode';
 import type { Clock } from '../base/clock.js';
 import { loadIntoContainerd } from './containerd.js';
+import { isInRegistry, ManagedImages } from '../node/images/managed-images.js';
 import { DockerEngine } from '../node/runtime/docker/engine.js';
+import { readFeatures } from '../node/runtime/docker/features.js';
 import { DockerImages } from '../node/runtime/docker/images.js';
 import { LABEL } from '../node/runtime/docker/labels.js';
 import { PAUSE_IMAGE } from '../node/runtime/docker/pause-image.js';
@@ -15,25 +18,15 @@ export interface EnginePlace {
   readonly dataDir: string;
 }
 
-interface Listed {
-  readonly Id: string;
-  readonly Labels?: Readonly<Record<string, string>>;
-  readonly ImageID: string;
-}
-interface Image {
-  readonly Id: string;
-  readonly RepoTags?: readonly string[] | null;
-  /** Names in registries. */
-  readonly RepoDigests?: readonly string[] | null;
-}
+type Listed = Pick<ContainerInfo, 'Labels'>;
 
 const SANDBOXES_LAST = (a: Listed, b: Listed) =>
-  Number(a.Labels?.[LABEL.kind] === 'sandbox') - Number(b.Labels?.[LABEL.kind] === 'sandbox');
+  Number(a.Labels[LABEL.kind] === 'sandbox') - Number(b.Labels[LABEL.kind] === 'sandbox');
 
 /** Those that may stay when skein goes; none where it has a place of its own. */
 export async function listImages(clock: Clock, { runtime, dockerHost: host }: EnginePlace): Promise<string[]> {
   if (runtime !== 'docker') return [];
-  const images = await new DockerEngine(clock, { host }).json<readonly Image[]>('GET', '/images/json');
+  const images = await new DockerEngine(clock, { host }).call((docker) => docker.listImages());
   return images.map(({ Id }) => Id);
 }
 
@@ -46,7 +39,7 @@ export async function loadImages(clock: Clock, place: EnginePlace, files: readon
   for (const file of files) {
     const names = await (inContainerd ? loadIntoContainerd(clock, place, file) : images.load(createReadStream(file)));
     if (names.length === 0)
-      throw new Error(`${file} brought no image with a name: is it an archive of \`docker save\`?`);
+      throw new Error(`${file} contains no image with a name: is it an archive of \`docker save\`?`);
   }
 }
 
@@ -58,31 +51,30 @@ export async function removeContainers(
   clock: Clock,
   {
     host,
+    dataDir,
     node,
     imagesBefore,
-  }: { readonly host: string; readonly node?: string; readonly imagesBefore?: readonly string[] },
+  }: { readonly host: string; readonly dataDir: string; readonly node?: string; readonly imagesBefore?: readonly string[] },
 ): Promise<{ readonly containers: number; readonly images: number }> {
   const engine = new DockerEngine(clock, { host, callTimeoutMs: 60_000 });
   const label = node === undefined ? LABEL.kind : `${LABEL.scope}=${node}`;
-  const query = { all: true, filters: JSON.stringify({ label: [label] }) };
-  const found = await engine.json<readonly Listed[]>('GET', '/containers/json', { query });
+  const found = await engine.call((docker) => docker.listContainers({ all: true, filters: { label: [label] } }));
   for (const { Id } of found.toSorted(SANDBOXES_LAST)) {
-    await ignoreMissing(engine.json('DELETE', `/containers/${Id}`, { query: { force: true, v: true } }));
+    await ignoreMissing(engine.call((docker) => docker.getContainer(Id).remove({ force: true, v: true })));
   }
   if (!imagesBefore) return { containers: found.length, images: 0 };
   const used = new Set(found.map(({ ImageID }) => ImageID));
-  const all = await engine.json<readonly Image[]>('GET', '/images/json');
-  const ours = all.filter(
-    ({ Id, RepoTags, RepoDigests }) =>
-      !imagesBefore.includes(Id) &&
-      // One without a name in a registry may exist nowhere else.
-      ((used.has(Id) && (RepoDigests?.length ?? 0) > 0) || RepoTags?.includes(PAUSE_IMAGE) === true),
-  );
+  const hasLocalDigests = (await readFeatures(engine)).imageStore !== undefined;
+  const managed = new ManagedImages(dataDir);
   let images = 0;
-  for (const { Id, RepoTags } of ours) {
+  for (const { Id, RepoTags, RepoDigests } of await engine.call((docker) => docker.listImages())) {
+    // An image that no registry has may exist nowhere else.
+    const origin = (await managed.originOf(Id)) ?? 'unknown';
+    const wasPulled = used.has(Id) && isInRegistry(origin, { digests: RepoDigests ?? [], hasLocalDigests });
+    if (imagesBefore.includes(Id) || !(wasPulled || RepoTags?.includes(PAUSE_IMAGE))) continue;
     // By its names: the engine then refuses what somebody else's container uses.
     for (const name of RepoTags?.length ? RepoTags : [Id]) {
-      const gone = await engine.json('DELETE', `/images/${name}`).then(
+      const gone = await engine.call((docker) => docker.getImage(name).remove()).then(
         () => true,
         () => false,
       );

@@ -59,6 +59,7 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
         ? await removeFromContainerd(clock, engine, node)
         : await removeContainers(clock, {
             host: engine.dockerHost,
+            dataDir: engine.dataDir,
             ...(node === undefined ? {} : { node }),
             ...(before ? { imagesBefore: before.images } : {}),
           });

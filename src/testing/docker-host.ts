@@ -105,7 +105,7 @@ async function stopDockerd(child: ChildProcess, directory: string): Promise<void
 
 async function answers(dockerHost: string): Promise<boolean> {
   try {
-    await new DockerEngine(systemClock, { host: dockerHost, callTimeoutMs: 2_000 }).json('GET', '/version');
+    await new DockerEngine(systemClock, { host: dockerHost, callTimeoutMs: 2_000 }).version();
     return true;
   } catch {
     return false;

@@ -1,17 +1,17 @@
 /**
  * Removes images that no container uses before they fill the disk: when more than `highPercent` of it is taken, down to
- * `lowPercent`, those not used for longest first. Only images that this node's kubelet brought ({@link BroughtImages}); and of an
+ * `lowPercent`, those not used for longest first. Only images that this node's kubelet brought ({@link ManagedImages}); and of an
  * image that no registry has, one node keeps a copy, so that the cluster never loses it.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Image, Runtime } from '../runtime/runtime.js';
-import type { BroughtImages } from './brought-images.js';
+import { isInRegistry, type ManagedImages } from './managed-images.js';
 
 export interface ImageCollectorDeps {
   readonly runtime: Pick<Runtime, 'list' | 'listImages' | 'removeImage'>;
-  readonly brought: Pick<BroughtImages, 'has' | 'forget'>;
+  readonly managed: Pick<ManagedImages, 'originOf' | 'forget'>;
   readonly clock: Clock;
   readonly log: Logger;
   /** Bytes free and in all where images are; undefined when it cannot be told. */
@@ -85,7 +85,7 @@ export class ImageCollector implements Service {
     this.running = this.collect().then(
       () => 0,
       (error: unknown) => {
-        this.deps.log.warn('images not looked at', { error: errorText(error) });
+        this.deps.log.warn('image garbage collection failed', { error: errorText(error) });
         return 0;
       },
     );
@@ -116,15 +116,16 @@ export class ImageCollector implements Service {
   }
 
   private async remove(images: readonly Image[], wantedBytes: number): Promise<number> {
-    const { runtime, brought, keptElsewhere, log } = this.deps;
+    const { runtime, managed, keptElsewhere, log } = this.deps;
     let freed = 0;
     for (const image of images) {
       if (freed >= wantedBytes) break;
-      if (!(await brought.has(image.id))) continue;
-      if (image.digests.length === 0 && !(await keptElsewhere(image))) continue;
+      const origin = await managed.originOf(image.id);
+      if (origin === undefined) continue;
+      if (!isInRegistry(origin, image) && !(await keptElsewhere(image))) continue;
       try {
         await runtime.removeImage(image.id);
-        await brought.forget(image.id);
+        await managed.forget(image.id);
         freed += image.sizeBytes;
         log.info('unused image removed', { image: image.tags[0] ?? image.digests[0] ?? image.id });
       } catch (error) {

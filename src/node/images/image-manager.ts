@@ -11,7 +11,7 @@ import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { RuntimeError, type Image, type Runtime } from '../runtime/runtime.js';
-import type { BroughtImages } from './brought-images.js';
+import type { ManagedImages } from './managed-images.js';
 import type { PeerImages } from './peer-images.js';
 import { normalizeReference, parseReference, withDefaultTag } from './reference.js';
 
@@ -55,7 +55,7 @@ export interface ImageManagerDependencies {
   /** Absent: only registries. */
   readonly peers?: PeerImages;
   /** Told of each image that was not on this machine before. */
-  readonly brought?: Pick<BroughtImages, 'add'>;
+  readonly managed?: Pick<ManagedImages, 'add' | 'originOf'>;
 }
 
 export interface ImageManagerOptions {
@@ -118,19 +118,19 @@ export class ImageManager {
     const result = this.backedOff(request) ?? (await this.transfer(request, reference));
     if (result.ok || !present || policy === 'Always') return result;
     // It may run all the same, by an emulator.
-    const text = `Container image "${written}" is for ${present.platform}, and no other can be had`;
+    const text = `Container image "${written}" is for ${present.platform}, and none for this node is available`;
     request.event('Warning', 'ForeignImage', text);
     return { ok: true, image: present };
   }
 
   /** Reads a `docker save` archive into this node's runtime; peers get the images from here when they need them. */
   async importArchive(archive: Readable): Promise<readonly string[]> {
-    const { runtime, brought } = this.deps;
-    const before = brought ? new Set((await runtime.listImages()).map(({ id }) => id)) : undefined;
+    const { runtime, managed } = this.deps;
+    const before = managed ? new Set((await runtime.listImages()).map(({ id }) => id)) : undefined;
     const names = await runtime.loadImage(archive);
     for (const name of before ? names : []) {
       const image = await runtime.imageStatus(name);
-      if (image && !before?.has(image.id)) await brought?.add(image.id);
+      if (image && !before?.has(image.id)) await managed?.add(image.id, 'archive');
     }
     return names;
   }
@@ -190,11 +190,13 @@ export class ImageManager {
     if (this.slots > 0) this.slots--;
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
     try {
-      const { runtime, brought } = this.deps;
-      const before = brought ? await runtime.imageStatus(reference) : undefined;
+      const { runtime, managed } = this.deps;
+      const before = managed ? await runtime.imageStatus(reference) : undefined;
       const sent = request.policy === 'IfNotPresent' ? await this.fromPeer(reference) : undefined;
       const image = sent ?? (await this.fromRegistry(request, reference));
-      if (image.id !== before?.id) await brought?.add(image.id);
+      // What the machine's owner had put here stays theirs, and what a registry has once sent stays known as pulled.
+      const known = await managed?.originOf(image.id);
+      if (known === undefined ? image.id !== before?.id : !sent) await managed?.add(image.id, sent ? 'archive' : 'registry');
       return image;
     } finally {
       const next = this.waiting.shift();
@@ -239,7 +241,7 @@ export class ImageManager {
       const image = await runtime.imageStatus(reference);
       return image?.foreign ? undefined : image;
     } catch (error) {
-      log.warn('an image did not come from a peer', { reference, error: errorText(error) });
+      log.warn('failed to fetch an image from a peer', { reference, error: errorText(error) });
       return undefined;
     }
   }

@@ -38,12 +38,12 @@ export class ImageServer {
     const reference = url.searchParams.get('ref') ?? '';
     try {
       if (request.method !== 'GET') refuse(response, 405, 'only GET');
-      else if (!parseReference(reference).ok) refuse(response, 400, 'ref is no image reference');
+      else if (!parseReference(reference).ok) refuse(response, 400, 'ref is not an image reference');
       else if (url.pathname === STATUS_PATH) {
         await this.sendStatus(reference, url.searchParams.get('platform') ?? undefined, response);
       } else await this.sendArchive(reference, response);
     } catch (error) {
-      this.log.warn('an image could not be given to a peer', { reference, error: errorText(error) });
+      this.log.warn('failed to send an image to a peer', { reference, error: errorText(error) });
       if (response.headersSent) response.destroy();
       else refuse(response, 500, errorText(error));
     }

@@ -103,7 +103,7 @@ export class HttpPeerImages implements PeerImages {
  * all of it to disk before.
  */
 function within(response: IncomingMessage, clock: Clock, firstMs = NEXT_BYTE_MS): Readable {
-  const limit = (ms: number) => clock.timer(ms, () => response.destroy(new Error(`nothing came for ${ms / 1000} s`)));
+  const limit = (ms: number) => clock.timer(ms, () => response.destroy(new Error(`no data for ${ms / 1000} s`)));
   let cancel = limit(firstMs);
   const body = new Transform({
     transform: (chunk, _encoding, done) => {
@@ -139,7 +139,7 @@ async function readText(response: Readable): Promise<string> {
   response.setEncoding('utf8');
   response.on('data', (chunk: string) => {
     text += chunk;
-    if (text.length > MAX_STATUS_BYTES) response.destroy(new Error('answer is too long'));
+    if (text.length > MAX_STATUS_BYTES) response.destroy(new Error('the response is too large'));
   });
   await once(response, 'end');
   return text;

@@ -159,6 +159,8 @@ export interface Image {
   readonly id: string;
   readonly tags: readonly string[];
   readonly digests: readonly string[];
+  /** The engine makes up a digest for every tag (Docker's containerd image store), so having one does not mean that a registry has it. */
+  readonly hasLocalDigests?: boolean;
   readonly sizeBytes: number;
   /** The image's configured user, may be empty. */
   readonly user: string;

@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
@@ -17,13 +17,13 @@ import { METHODS } from '../../../src/node/runtime/containerd/api.js';
 import { ContainerdClient } from '../../../src/node/runtime/containerd/client.js';
 import { ownPlatform } from '../../../src/node/runtime/containerd/manifests.js';
 import { OciProgram } from '../../../src/node/runtime/containerd/oci-program.js';
-import type { ContainerConfig, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
+import { systemCommand } from '../../../src/host/command.js';
+import { PLAIN_ENGINE } from '../../../src/node/runtime/docker/features.js';
+import { findImageDirectory } from '../../../src/node/runtime/docker/image-store.js';
 import { startContainerd } from '../../../src/testing/containerd-host.js';
 import { busyboxRoot } from '../../../src/testing/docker-host.js';
+import { containerIn, NO_NETWORK, podOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';
-
-const none = () => Promise.resolve([]);
-const NO_NETWORK = { reserve: none, attach: none, detach: () => Promise.resolve() };
 
 for (const lone of [true, false]) {
   runtimeContract(`containerd, ${lone ? 'pods of one container' : 'with sandboxes'}`, async () => {
@@ -64,10 +64,14 @@ describe('images on containerd', function () {
     cleanups.push(() => host.stop());
     const stateDirectory = await mkdtemp(join(tmpdir(), 'skein-runtime-'));
     cleanups.push(() => rm(stateDirectory, { recursive: true, force: true }));
-    const options = { address: host.address, stateDirectory, scope: 'images' };
+    const options = { address: host.address, stateDirectory, scope: 'images', registries: { directories: [], environment: {} } };
     const runtime = new ContainerdRuntime({ clock: systemClock, log: silentLogger }, options);
     await runtime.start();
     cleanups.push(() => runtime.stop());
+    // As for a Docker Engine that keeps its images in this containerd.
+    const imageStore = { snapshotter: 'overlayfs', address: host.address };
+    const layers = await findImageDirectory(systemCommand, { ...PLAIN_ENGINE, directory: '/data-root', imageStore });
+    assert.equal(layers, join(dirname(host.address), 'root/io.containerd.snapshotter.v1.overlayfs'));
     const registry = await openRegistry('app/web', 'me:secret');
     cleanups.push(() => registry.close());
     const name = `${registry.address}/app/web:1`;
@@ -173,48 +177,6 @@ describe('containerd under pods', function () {
       await host.stop();
     }
   });
-});
-
-const podOf = (uid: string): SandboxConfig => ({
-  namespace: 'default',
-  name: uid,
-  uid,
-  attempt: 0,
-  hostname: uid,
-  hostNetwork: false,
-  hostPid: false,
-  hostIpc: false,
-  shareProcessNamespace: false,
-  sysctls: {},
-  dns: { servers: [], searches: [], options: [] },
-  annotations: {},
-});
-
-const containerIn = ({ id, namespace, name, uid }: Sandbox, image: string, container: string): ContainerConfig => ({
-  pod: { namespace, name, uid },
-  sandboxId: id,
-  name: container,
-  attempt: 0,
-  imageId: '',
-  image,
-  command: ['sleep', '600'],
-  args: undefined,
-  workingDir: undefined,
-  env: [],
-  mounts: [],
-  resources: { cpuShares: 2, cpuQuotaUs: 0, cpuPeriodUs: 100_000, memoryLimitBytes: 0, oomScoreAdj: 1000 },
-  user: undefined,
-  groups: [],
-  privileged: false,
-  readOnlyRootfs: false,
-  addCapabilities: [],
-  dropCapabilities: [],
-  noNewPrivileges: false,
-  stdin: false,
-  stdinOnce: false,
-  tty: false,
-  labels: {},
-  annotations: {},
 });
 
 /** A registry with one image, for this machine and for another, which gives tokens to one user. */

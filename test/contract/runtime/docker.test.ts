@@ -152,13 +152,13 @@ describe('images on a docker engine', function () {
         return (await runtime.imageStatus(name))?.id ?? '';
       };
       const [used, unused, own] = [await idOf('used:1'), await idOf('unused:1'), await idOf('own:1')];
-      const brought = new Set([used, unused]);
+      const managed = new Set([used, unused]);
       const sandbox = await runtime.runSandbox(sandboxConfig('u'));
       await runtime.createContainer(containerConfig(sandbox, 'used:1'));
       const collector = new ImageCollector(
         {
           runtime,
-          brought: { has: (id) => Promise.resolve(brought.has(id)), forget: () => Promise.resolve() },
+          managed: { originOf: (id) => Promise.resolve(managed.has(id) ? 'archive' : undefined), forget: () => Promise.resolve() },
           clock: systemClock,
           log: silentLogger,
           room: () => Promise.resolve(undefined),

@@ -1,11 +1,14 @@
 /** Archives as `docker save` writes and `docker load` reads them. */
 import { createRequire } from 'node:module';
 import { Readable, type Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import type TarStream from 'tar-stream';
+import { isRecord } from '../../../base/is-record.js';
 import { RuntimeError } from '../runtime.js';
 import type { Descriptor } from './api.js';
-import { MAX_DOCUMENT_BYTES, type Blob, type Content } from './content.js';
+import type { Content } from './content.js';
 import { MEDIA, type Manifest } from './manifests.js';
+import { isValidReference, parseReference } from './references.js';
 
 const tar = (): typeof TarStream => createRequire(import.meta.url)('tar-stream') as typeof TarStream;
 
@@ -20,86 +23,63 @@ export interface ArchivedImage {
   readonly manifest: Manifest;
 }
 
-type File = { readonly text: Uint8Array } | (Blob & { readonly mediaType: string });
-
-type Entry = AsyncIterable<unknown> & { readonly header: TarStream.Header };
+/** Three for each layer in Docker's older format. */
+const MAX_ENTRIES = 20_000;
+const MAX_PATH_LENGTH = 512;
+const MAX_NAMES = 1_000;
 
 const refuse = (text: string): never => {
   throw new RuntimeError('ERR_RUNTIME', `not an archive of images: ${text}`);
 };
 
-/** Keeps the layers of all images in an archive, and tells what they are of. */
+/**
+ * Stores the files of an archive and returns its images. No file is kept in memory or written under its own name, and links are
+ * only followed within the archive. Files that no image refers to go with the lease.
+ */
 export async function readArchive(content: Content, archive: Readable, lease: string): Promise<ArchivedImage[]> {
-  const files = new Map<string, File>();
+  const files = new Map<string, Descriptor>();
   const links = new Map<string, string>();
   const extract = tar().extract();
   archive.once('error', (error: Error) => extract.destroy(error));
   archive.pipe(extract);
+  let entries = 0;
   try {
     for await (const entry of extract) {
-      const { name, type, linkname, size } = entry.header;
+      const { name, type } = entry.header;
+      const linkname = entry.header.linkname ?? '';
+      if (++entries > MAX_ENTRIES) refuse(`it has more than ${MAX_ENTRIES} entries`);
+      if (Math.max(name.length, linkname.length) > MAX_PATH_LENGTH) refuse('a path in it is too long');
       const path = plain(name);
-      if (type === 'symlink') links.set(path, plain(`${path.slice(0, path.lastIndexOf('/') + 1)}${linkname ?? ''}`));
-      else if (type === 'link') links.set(path, plain(linkname ?? ''));
-      if (type === 'file') files.set(path, await keep(content, entry, size, lease));
+      if (type === 'symlink') links.set(path, plain(`${path.slice(0, path.lastIndexOf('/') + 1)}${linkname}`));
+      else if (type === 'link') links.set(path, plain(linkname));
+      if (type === 'file') files.set(path, await store(content, entry, lease));
       else entry.resume();
     }
   } catch (error) {
     if (error instanceof RuntimeError) throw error;
     refuse(error instanceof Error ? error.message : String(error));
   }
-  const find = (name: string): File => {
+  const find = (name: string): Descriptor => {
     const path = plain(name);
-    return files.get(path) ?? files.get(links.get(path) ?? '') ?? refuse(`it lacks ${name}`);
+    return files.get(path) ?? files.get(links.get(path) ?? '') ?? refuse(`it lacks ${name.slice(0, MAX_PATH_LENGTH)}`);
   };
-  const images: ArchivedImage[] = [];
-  for (const { Config, RepoTags, Layers } of documentIn<readonly Listed[]>(find('manifest.json'))) {
-    const config = find(Config);
-    const text = 'text' in config ? config.text : refuse('the configuration of an image is too long');
-    const blob = await content.writeDocument(text, { lease });
-    const layers: Descriptor[] = [];
-    for (const name of Layers) layers.push(await layerOf(content, find(name), lease));
-    images.push({ names: RepoTags ?? [], manifest: { config: { mediaType: MEDIA.dockerConfig, ...blob }, layers } });
-  }
-  return images;
+  return parseListing(await content.document(find('manifest.json').digest)).map(({ Config, RepoTags, Layers }) => ({
+    names: RepoTags ?? [],
+    manifest: { config: { ...find(Config), mediaType: MEDIA.dockerConfig }, layers: Layers.map(find) },
+  }));
 }
 
-/** What is short may be a description, and is kept here until it is known to be one. */
-const SHORT_BYTES = 1 << 20;
-
-async function keep(content: Content, entry: Entry, size: number, lease: string): Promise<File> {
-  if (size > MAX_DOCUMENT_BYTES || (size > SHORT_BYTES && !entry.header.name.endsWith('.json'))) {
-    return writeLayer(content, entry, lease);
-  }
-  const parts: Uint8Array[] = [];
-  for await (const part of entry) parts.push(part as Uint8Array);
-  return { text: Buffer.concat(parts) };
-}
-
-const layerOf = async (content: Content, file: File, lease: string): Promise<Descriptor> => {
-  const { mediaType, digest, size } = 'text' in file ? await writeLayer(content, [file.text], lease) : file;
-  return { mediaType, digest, size };
-};
-
-async function writeLayer(
-  content: Content,
-  source: AsyncIterable<unknown> | Iterable<unknown>,
-  lease: string,
-): Promise<Blob & { mediaType: string }> {
-  let first: Uint8Array = Buffer.alloc(0);
+/** As a layer. containerd finds out how a layer of the plain type is compressed; before 2.0 it knows no Docker type for zstd. */
+async function store(content: Content, source: AsyncIterable<unknown>, lease: string): Promise<Descriptor> {
+  let head = Buffer.alloc(0);
   async function* seen() {
-    for await (const part of source) {
-      if (first.length === 0) first = part as Uint8Array;
-      yield part as Uint8Array;
+    for await (const part of source as AsyncIterable<Uint8Array>) {
+      if (head.length < 2) head = Buffer.concat([head, part.subarray(0, 2)]);
+      yield part;
     }
   }
   const blob = await content.write(seen(), { lease });
-  return { ...blob, mediaType: `${MEDIA.dockerLayer}${packingOf(first)}` };
-}
-
-function packingOf(first: Uint8Array): '' | '.gzip' | '.zstd' {
-  if (first[0] === 0x1f && first[1] === 0x8b) return '.gzip';
-  return first[0] === 0x28 && first[1] === 0xb5 && first[2] === 0x2f && first[3] === 0xfd ? '.zstd' : '';
+  return { ...blob, mediaType: MEDIA.dockerLayer + (head[0] === 0x1f && head[1] === 0x8b ? '.gzip' : '') };
 }
 
 function plain(path: string): string {
@@ -111,12 +91,26 @@ function plain(path: string): string {
   return parts.join('/');
 }
 
-function documentIn<T>(file: File): T {
+const isTexts = (value: unknown): value is string[] =>
+  Array.isArray(value) && value.every((item) => typeof item === 'string');
+
+function parseListing(text: Uint8Array): Listed[] {
+  let value: unknown;
   try {
-    return JSON.parse('text' in file ? Buffer.from(file.text).toString() : '') as T;
+    value = JSON.parse(Buffer.from(text).toString());
   } catch {
-    return refuse('manifest.json is not JSON');
+    refuse('manifest.json is not JSON');
   }
+  let names = 0;
+  return (Array.isArray(value) ? value : refuse('manifest.json is not a list')).map((image: unknown) => {
+    const { Config, Layers, RepoTags } = isRecord(image) ? image : {};
+    const [layers, tags] = [Layers ?? [], RepoTags ?? []];
+    if (typeof Config !== 'string' || !isTexts(layers) || !isTexts(tags)) return refuse('manifest.json is malformed');
+    if (!tags.every((tag) => isValidReference(parseReference(tag)))) refuse('an image has an invalid name');
+    names += Math.max(1, tags.length);
+    if (names > MAX_NAMES) refuse(`it has more than ${MAX_NAMES} images`);
+    return { Config, Layers: layers, RepoTags: tags };
+  });
 }
 
 export function writeArchive(content: Content, { names, manifest }: ArchivedImage): Readable {
@@ -124,14 +118,7 @@ export function writeArchive(content: Content, { names, manifest }: ArchivedImag
   const pathOf = (digest: string) => `blobs/${digest.replace(':', '/')}`;
   const put = async ({ digest, size }: Descriptor): Promise<void> => {
     const entry = pack.entry({ name: pathOf(digest), size }) as unknown as Writable;
-    for await (const part of content.read(digest)) {
-      if (!entry.write(part)) await new Promise<void>((resolve) => entry.once('drain', resolve));
-    }
-    await new Promise<void>((resolve, reject) => {
-      entry.once('finish', resolve);
-      entry.once('error', reject);
-      entry.end();
-    });
+    await pipeline(content.read(digest), entry);
   };
   const write = async (): Promise<void> => {
     const written = new Set<string>();

@@ -42,6 +42,7 @@ import { Launcher, type LogLimits } from './launcher.js';
 import { readLog } from './logs.js';
 import { containerOf, signalNumber } from './observation.js';
 import { Records } from './records.js';
+import type { RegistrySettings } from './registry/download.js';
 import { Sandboxes } from './sandboxes.js';
 import { SharedMemory } from './shared-memory.js';
 import { discardTask, KILL_MS } from './tasks.js';
@@ -59,6 +60,8 @@ export interface ContainerdRuntimeOptions {
   readonly log?: LogLimits;
   /** Runs containers instead of `runc`, such as `/usr/bin/crun`. */
   readonly program?: string | undefined;
+  /** How registries are reached; absent: by this machine's configuration and this process' environment. */
+  readonly registries?: RegistrySettings;
 }
 
 export interface ContainerdRuntimeDependencies {
@@ -75,6 +78,7 @@ type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: r
 const NAMESPACE = 'skein';
 const LOG: LogLimits = { maxBytes: 10 << 20, maxFiles: 5 };
 const SIGKILL = 9;
+const CERTS_DIRECTORIES = ['/etc/containerd/certs.d', '/etc/docker/certs.d'];
 
 export class ContainerdRuntime implements Runtime {
   readonly name = 'containerd';
@@ -99,7 +103,8 @@ export class ContainerdRuntime implements Runtime {
     this.namespace = options.namespace ?? NAMESPACE;
     const client = new ContainerdClient(deps.clock, address, this.namespace);
     this.client = client;
-    this.images = new ContainerdImages(client, deps.clock);
+    const { registries = { directories: CERTS_DIRECTORIES, environment: process.env } } = options;
+    this.images = new ContainerdImages(client, deps.clock, registries);
     const records = new Records(join(stateDirectory, 'containers'));
     this.containers = new Containers({ ...deps, client }, records, scope, ({ facts }) => this.emit(facts.pod.uid));
     const { images, containers } = this;

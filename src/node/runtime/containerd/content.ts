@@ -1,14 +1,22 @@
 /** The pieces that images are made of, by their digests, as containerd keeps them. */
 import { createHash, randomUUID } from 'node:crypto';
-import { METHODS, type Descriptor } from './api.js';
+import { RuntimeError } from '../runtime.js';
+import { METHODS } from './api.js';
 import { alreadyExists, type ContainerdClient } from './client.js';
 
+const STAT = 0;
 const WRITE = 1;
 const COMMIT = 2;
 /** Sent at once. */
 const PIECE_BYTES = 1 << 20;
 /** Descriptions of images are small; what is longer is none. */
 export const MAX_DOCUMENT_BYTES = 8 << 20;
+
+export class InvalidImageError extends RuntimeError {
+  constructor(reason: string) {
+    super('ERR_IMAGE_PULL', `invalid image: ${reason}`);
+  }
+}
 
 export interface Blob {
   readonly digest: string;
@@ -27,13 +35,14 @@ export class Content {
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     { expected = '', labels = {}, lease }: { expected?: string; labels?: Labels; lease?: string | undefined } = {},
   ): Promise<Blob> {
-    const ref = `skein-${expected || randomUUID()}`;
+    // containerd locks a name while it is written. With one of its own no write finds it locked, and what a failed one leaves goes with its lease.
+    const ref = `skein-${randomUUID()}`;
     const writer = this.client.converse<object, object>(METHODS.writeContent, lease);
     const hash = createHash('sha256');
     let digest = expected;
     let offset = 0;
     try {
-      // Whatever an attempt left that was cut off is written anew.
+      if (expected !== '') await writer.ask({ action: STAT, ref, expected });
       for await (const piece of pieces(source)) {
         if (expected === '') hash.update(piece);
         await writer.ask({ action: WRITE, ref, offset, data: piece, expected });
@@ -65,11 +74,16 @@ export class Content {
     for await (const { data } of this.client.stream<{ data: Uint8Array }>(METHODS.readContent, { digest })) yield data;
   }
 
-  async document<T>({ digest, size }: Pick<Descriptor, 'digest' | 'size'>): Promise<T> {
-    if (size > MAX_DOCUMENT_BYTES) throw new Error(`${digest} is too long for a description of an image`);
+  /** A manifest, an index or a configuration. The size in a descriptor is not trusted: its digest may be that of a layer. */
+  async document(digest: string): Promise<Uint8Array> {
     const parts: Uint8Array[] = [];
-    for await (const part of this.read(digest)) parts.push(part);
-    return JSON.parse(Buffer.concat(parts).toString()) as T;
+    let length = 0;
+    for await (const part of this.read(digest)) {
+      length += part.length;
+      if (length > MAX_DOCUMENT_BYTES) throw new InvalidImageError(`${digest} is larger than 8 MiB`);
+      parts.push(part);
+    }
+    return Buffer.concat(parts);
   }
 }
 

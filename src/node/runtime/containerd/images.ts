@@ -6,21 +6,21 @@ import { RuntimeError, type Image } from '../runtime.js';
 import { METHODS, type Descriptor } from './api.js';
 import { readArchive, writeArchive } from './archives.js';
 import { alreadyExists, isNotFound, unlessGone, type ContainerdClient } from './client.js';
-import { Content, digestOf } from './content.js';
+import { Content, digestOf, InvalidImageError } from './content.js';
 import {
   chainIds,
-  choose,
-  isIndex,
   MEDIA,
   ownPlatform,
+  parseConfig,
+  parseManifest,
   readImage,
   type ImageConfig,
-  type Index,
   type Manifest,
   type WholeImage,
 } from './manifests.js';
 import { fullName, parseReference, shortName } from './references.js';
-import { Registry, type Credentials } from './registry.js';
+import type { Credentials } from './registry/client.js';
+import type { Downloader, RegistrySettings } from './registry/download.js';
 import { SNAPSHOTTER, unpack } from './unpacking.js';
 
 interface ImageRecord {
@@ -41,18 +41,18 @@ export interface UsedImage {
 const LEASE_MS = 24 * 3_600_000;
 /** Images whose descriptions are remembered. */
 const MAX_KNOWN = 500;
-/** Blobs of one image that are fetched at once. */
-const PARALLEL = 3;
 
 export class ContainerdImages {
   readonly content: Content;
   private readonly platform = ownPlatform();
   private readonly whole = new Map<string, Promise<WholeImage | undefined>>();
+  private downloader: Downloader | undefined;
   private records: Promise<readonly ImageRecord[]> | undefined;
 
   constructor(
     private readonly client: ContainerdClient,
     private readonly clock: Clock,
+    private readonly registries: RegistrySettings,
   ) {
     this.content = new Content(client);
   }
@@ -95,37 +95,14 @@ export class ContainerdImages {
 
   async pull(text: string, credentials: Credentials | undefined): Promise<Image> {
     const reference = parseReference(text);
-    const registry = new Registry(this.clock, reference, credentials);
+    const { Downloader } = await import('./registry/download.js');
+    const { clock, content } = this;
+    const downloader = (this.downloader ??= new Downloader({ clock, content }, this.registries, this.platform));
     await this.leased(async (lease) => {
-      const { descriptor, text: document } = await registry.manifest(reference.version);
-      let [chosen, chosenText] = [descriptor, document];
-      if (isIndex(descriptor)) {
-        const index = JSON.parse(Buffer.from(document).toString()) as Index;
-        const fitting = choose(index, this.platform);
-        if (!fitting) {
-          const { os, architecture } = this.platform;
-          throw new RuntimeError(
-            'ERR_IMAGE_PULL',
-            `${text}: no matching manifest for ${os}/${architecture} in the manifest list entries`,
-          );
-        }
-        ({ descriptor: chosen, text: chosenText } = await registry.manifest(fitting.digest));
-        await this.content.writeDocument(document, {
-          lease,
-          labels: { 'containerd.io/gc.ref.content.m.0': chosen.digest },
-        });
-      }
-      const manifest = JSON.parse(Buffer.from(chosenText).toString()) as Manifest;
-      const blobs = [manifest.config, ...manifest.layers];
-      const fetchNext = async (): Promise<void> => {
-        for (let blob = blobs.shift(); blob; blob = blobs.shift()) {
-          await this.content.write(await registry.blob(blob.digest), { expected: blob.digest, lease });
-        }
-      };
-      await Promise.all(Array.from({ length: PARALLEL }, fetchNext));
-      await this.adopt(chosenText, manifest, lease);
-      const names = new Set([fullName(reference), fullName({ ...reference, version: descriptor.digest })]);
-      for (const name of names) await this.record(name, descriptor);
+      const { target, manifest, text: document } = await downloader.download(reference, credentials, lease);
+      await this.adopt(document, manifest, lease);
+      const names = new Set([fullName(reference), fullName({ ...reference, version: target.digest })]);
+      for (const name of names) await this.record(name, target);
     });
     const image = await this.status(text);
     if (!image) throw new RuntimeError('ERR_IMAGE_PULL', `image "${text}" is absent after its pull`);
@@ -165,7 +142,7 @@ export class ContainerdImages {
       for (const { names, manifest } of await readArchive(this.content, archive, lease)) {
         const document = { schemaVersion: 2, mediaType: MEDIA.dockerManifest, ...manifest };
         const text = Buffer.from(JSON.stringify(document));
-        await this.adopt(text, manifest, lease);
+        await this.adopt(text, parseManifest(text), lease);
         const target = { mediaType: MEDIA.dockerManifest, digest: digestOf(text), size: text.length };
         // What has no name is known by its id.
         const own = names.length > 0 ? names.map((name) => fullName(parseReference(name))) : [manifest.config.digest];
@@ -192,7 +169,7 @@ export class ContainerdImages {
     const layers = manifest.layers.map(({ digest }, at) => [`containerd.io/gc.ref.content.l.${at}`, digest] as const);
     const labels = { 'containerd.io/gc.ref.content.config': manifest.config.digest, ...Object.fromEntries(layers) };
     await this.content.writeDocument(text, { lease, labels });
-    const config = await this.content.document<ImageConfig>(manifest.config);
+    const config = parseConfig(await this.content.document(manifest.config.digest));
     await unpack(this.client, this.content, manifest, config, lease);
   }
 
@@ -250,7 +227,8 @@ export class ContainerdImages {
     const known = this.whole.get(target.digest);
     if (known) return known;
     const reading = readImage(this.content, target, this.platform).catch((error: unknown) => {
-      if (isNotFound(error)) return undefined;
+      // One broken image must not hide all the others.
+      if (isNotFound(error) || error instanceof InvalidImageError) return undefined;
       throw error;
     });
     this.whole.set(target.digest, reading);

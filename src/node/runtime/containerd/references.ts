@@ -25,6 +25,13 @@ export function parseReference(text: string): Reference {
   return { registry, repository: registry === 'docker.io' && !path.includes('/') ? `library/${path}` : path, version };
 }
 
+/** Whether its parts are safe in a URL and a file name. */
+export const isValidReference = ({ registry, repository, version }: Reference): boolean =>
+  /^(?:[a-zA-Z0-9][a-zA-Z0-9.-]*|\[[a-fA-F0-9:]+\])(?::\d+)?$/.test(registry) &&
+  URL.canParse(`https://${registry}`) &&
+  repository.split('/').every((part) => /^[a-z0-9][a-z0-9._-]*$/.test(part)) &&
+  /^(?:\w[\w.-]{0,127}|sha256:[0-9a-f]{64})$/.test(version);
+
 const isDigest = (version: string): boolean => version.includes(':');
 
 export const fullName = ({ registry, repository, version }: Reference): string =>

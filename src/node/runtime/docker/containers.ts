@@ -1,13 +1,14 @@
 /** The life of one engine container, idempotent where the engine is not. */
 import { RuntimeError, type RuntimeErrorCode, type Warn } from '../runtime.js';
-import { statusOf, type DockerEngine } from './engine.js';
-import type { InspectionCache } from './inspection-cache.js';
+import { statusOf, type DockerEngine, type EngineRequest } from './engine.js';
+import { inspectContainer, type InspectionCache } from './inspection-cache.js';
 import type { Inventory } from './inventory.js';
 import { LABEL, podOf } from './labels.js';
-import type { InspectedContainer } from './observation.js';
 
 /** What the engine's `stop` may take beyond the grace period, in milliseconds: SIGKILL, unmounting. */
 const STOP_SLACK_MS = 30_000;
+/** It is already running, or already stopped. */
+const NOT_MODIFIED = 304;
 
 export class EngineContainers {
   private readonly removals = new Map<string, Promise<void>>();
@@ -21,13 +22,10 @@ export class EngineContainers {
 
   /** Creates; a leftover of the same pod and attempt that holds the name and does not run is replaced. */
   async create(name: string, body: object, podUid: string, code: RuntimeErrorCode, warn?: Warn): Promise<string> {
-    const call = { query: { name }, body, code };
+    const request = { method: 'POST', path: '/containers/create', query: { name }, body, answer: 'json' } as const;
     const attempt = async () => {
-      const { Id, Warnings } = await this.engine.json<{ Id: string; Warnings?: readonly string[] | null }>(
-        'POST',
-        '/containers/create',
-        call,
-      );
+      // Not `createContainer`: it drops the warnings, and repeats the whole body, with the pod's secrets, in the URL.
+      const { Id, Warnings } = await this.engine.dial<{ Id: string; Warnings?: readonly string[] | null }>(request, { code });
       for (const warning of Warnings ?? []) warn?.(warning);
       this.inventory.made(Id, podUid);
       return Id;
@@ -43,7 +41,9 @@ export class EngineContainers {
 
   async start(id: string, code: RuntimeErrorCode): Promise<void> {
     try {
-      await this.engine.json('POST', `/containers/${id}/start`, { code });
+      await this.engine.call((docker, cancellable) => docker.getContainer(id).start(cancellable), { code }).catch((error: unknown) => {
+        if (statusOf(error) !== NOT_MODIFIED) throw error;
+      });
       this.inspections.tell(id, 'running');
     } catch (error) {
       // A failed start changes the exit code but not the state.
@@ -58,19 +58,19 @@ export class EngineContainers {
   /** SIGTERM (or the image's stop signal), the grace period, SIGKILL. */
   async stop(id: string, graceSeconds: number): Promise<void> {
     const seconds = Math.max(0, Math.ceil(graceSeconds));
-    const call = { query: { t: seconds }, extraTimeMs: seconds * 1000 + STOP_SLACK_MS };
-    await ignoreAbsent(this.engine.json('POST', `/containers/${id}/stop`, call));
+    const stop: EngineRequest<unknown> = (docker, cancellable) => docker.getContainer(id).stop({ t: seconds, ...cancellable });
+    await ignoreAbsent(this.engine.call(stop, { extraTimeMs: seconds * 1000 + STOP_SLACK_MS }));
     this.inspections.tell(id, 'exited');
   }
 
   /** Resolves when the container has ended. */
   async ended(id: string): Promise<void> {
-    await ignoreAbsent(this.engine.json('POST', `/containers/${id}/wait`));
+    await ignoreAbsent(this.engine.call((docker, cancellable) => docker.getContainer(id).wait(cancellable)));
     this.inspections.forget(id);
   }
 
   async kill(id: string): Promise<void> {
-    await ignoreAbsent(this.engine.json('POST', `/containers/${id}/kill`, { query: { signal: 'SIGKILL' } }));
+    await ignoreAbsent(this.engine.call((docker, cancellable) => docker.getContainer(id).kill({ signal: 'SIGKILL', ...cancellable })));
     this.inspections.tell(id, 'exited');
   }
 
@@ -89,7 +89,7 @@ export class EngineContainers {
   private async removeNow(id: string): Promise<void> {
     try {
       const status = await ignoreAbsent(
-        this.engine.json('DELETE', `/containers/${id}`, { query: { force: true, v: true } }),
+        this.engine.call((docker, cancellable) => docker.getContainer(id).remove({ force: true, v: true, ...cancellable })),
       );
       // One that others are removing is there until the engine says otherwise.
       if (status !== 409) this.inventory.gone(id);
@@ -100,7 +100,7 @@ export class EngineContainers {
 
   /** A container that an agent created which died before it could note the id. Never one that runs. */
   private async removeLeftover(name: string, podUid: string, conflict: unknown): Promise<void> {
-    const seen = await this.engine.json<InspectedContainer>('GET', `/containers/${name}/json`);
+    const seen = await inspectContainer(this.engine, name);
     const ours = podOf(seen.Config.Labels).uid === podUid && seen.Config.Labels[LABEL.scope] === this.scope;
     if (!ours || seen.State.Status === 'running') throw conflict;
     await this.remove(seen.Id);
@@ -118,6 +118,7 @@ async function ignoreAbsent(call: Promise<unknown>): Promise<404 | 409 | undefin
     return undefined;
   } catch (error) {
     const status = statusOf(error);
+    if (status === NOT_MODIFIED) return undefined;
     if (status !== 404 && status !== 409) throw error;
     return status;
   }

@@ -18,8 +18,7 @@ export async function readDiskUse(
   id: string,
 ): Promise<{ readonly writtenBytes: number; readonly logBytes: number } | undefined> {
   try {
-    const call = { query: { size: true }, extraTimeMs: EXTRA_TIME_MS };
-    const seen = await engine.json<SizedContainer>('GET', `/containers/${id}/json`, call);
+    const seen = await engine.call<SizedContainer>((docker, cancellable) => docker.getContainer(id).inspect({ ...{ size: true }, ...cancellable }), { extraTimeMs: EXTRA_TIME_MS });
     return { writtenBytes: seen.SizeRw ?? 0, logBytes: await logBytes(seen.LogPath ?? '') };
   } catch (error) {
     if (error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND') return undefined;

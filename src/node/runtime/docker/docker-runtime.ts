@@ -12,6 +12,7 @@
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { systemCommand, type Command } from '../../../host/command.js';
 import { RuntimeError } from '../runtime.js';
 import type {
   Container,
@@ -30,7 +31,8 @@ import type {
 import { EngineContainers } from './containers.js';
 import { DockerEngine } from './engine.js';
 import { EngineEvents, type ContainerChange } from './events.js';
-import { PLAIN_ENGINE, readFeatures } from './features.js';
+import { PLAIN_ENGINE, readFeatures, type EngineFeatures } from './features.js';
+import { findImageDirectory } from './image-store.js';
 import { DockerImages } from './images.js';
 import { InspectionCache } from './inspection-cache.js';
 import { Inventory } from './inventory.js';
@@ -80,6 +82,8 @@ export interface DockerRuntimeDependencies {
   readonly log: Logger;
   /** Absent: Docker's default bridge gives addresses. */
   readonly network?: PodNetwork;
+  /** Runs `ctr`; absent: as a child of this process. */
+  readonly command?: Command;
 }
 
 type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: readonly Container[] };
@@ -100,6 +104,7 @@ export class DockerRuntime implements Runtime {
   private architecture = '';
   private lowestOomScore = -1000;
   private openFiles: number | undefined;
+  private directory: Promise<string | undefined> | undefined;
   private features = PLAIN_ENGINE;
 
   constructor(
@@ -122,11 +127,11 @@ export class DockerRuntime implements Runtime {
   }
 
   async version(): Promise<string> {
-    return (await this.engine.json<{ Version: string }>('GET', '/version')).Version;
+    return (await this.engine.version()).Version;
   }
 
   async start(): Promise<void> {
-    this.architecture = (await this.engine.json<{ Arch: string }>('GET', '/version')).Arch;
+    this.architecture = (await this.engine.version()).Arch;
     this.lowestOomScore = await lowestOomScore();
     if (this.isHere) this.openFiles = await openFilesLimit(mayRaiseLimits(this.lowestOomScore));
     this.features = await readFeatures(this.engine);
@@ -183,7 +188,7 @@ export class DockerRuntime implements Runtime {
       return sandboxOf(seen, this.network.of(id));
     } catch (error) {
       await this.removeSandbox(id).catch((cause: unknown) =>
-        this.deps.log.warn('a failed sandbox stays behind', { sandbox: id, error: errorText(cause) }),
+        this.deps.log.warn('failed to remove a sandbox that did not start', { sandbox: id, error: errorText(cause) }),
       );
       throw error;
     }
@@ -270,8 +275,10 @@ export class DockerRuntime implements Runtime {
     return this.images.status(reference);
   }
 
-  listImages(): Promise<readonly Image[]> {
-    return this.images.list();
+  async listImages(): Promise<readonly Image[]> {
+    const images = await this.images.list();
+    const { imageStore } = await this.knownFeatures();
+    return imageStore ? images.map((image) => ({ ...image, hasLocalDigests: true })) : images;
   }
 
   pullImage(reference: string, auth?: { readonly username: string; readonly password: string }): Promise<Image> {
@@ -284,8 +291,13 @@ export class DockerRuntime implements Runtime {
 
   async imageDirectory(): Promise<string | undefined> {
     if (!this.isHere) return undefined;
-    // Asked for, the engine starts three programs to learn their versions.
-    return this.features.directory ?? (await readFeatures(this.engine)).directory;
+    const features = await this.knownFeatures();
+    return (this.directory ??= findImageDirectory(this.deps.command ?? systemCommand, features));
+  }
+
+  /** Read once per connection: for each `info` the engine starts three programs to learn their versions. */
+  private async knownFeatures(): Promise<EngineFeatures> {
+    return this.features === PLAIN_ENGINE ? readFeatures(this.engine) : this.features;
   }
 
   nameImage(id: string, reference: string): Promise<void> {
@@ -309,8 +321,7 @@ export class DockerRuntime implements Runtime {
 
   private listed(uid?: string): Promise<ListedContainer[]> {
     const label = [`${LABEL.scope}=${this.scope}`, ...(uid === undefined ? [] : [`${LABEL.podUid}=${uid}`])];
-    const query = { all: true, filters: JSON.stringify({ label }) };
-    return this.engine.json<ListedContainer[]>('GET', '/containers/json', { query });
+    return this.engine.call((docker, cancellable) => docker.listContainers({ all: true, filters: { label }, ...cancellable }));
   }
 
   private async observe(uid: string | undefined): Promise<Observed> {
@@ -393,9 +404,10 @@ export class DockerRuntime implements Runtime {
   private async reconnected(): Promise<void> {
     try {
       this.features = await readFeatures(this.engine);
+      this.directory = undefined;
       await this.inspect(undefined);
     } catch (error) {
-      this.deps.log.debug('settings of the engine not read', { error: errorText(error) });
+      this.deps.log.debug("failed to read the engine's settings", { error: errorText(error) });
     }
     this.emitAll();
   }

@@ -1,176 +1,147 @@
 /**
- * The Docker Engine's HTTP API: every call has a time limit, every failure becomes a {@link RuntimeError} with the engine's
- * own text, and answers come as `unknown` or as a given wire shape. Streams go through dockerode's modem.
+ * The Docker Engine through dockerode: the API version is negotiated, every call has a timeout, and every failure becomes a
+ * {@link RuntimeError} with the engine's own text.
  *
- * A refused, reset or missing socket and an overdue answer are `ERR_RUNTIME_UNREACHABLE`; 404 is `ERR_NOT_FOUND`.
- * Safe for concurrent use.
+ * A refused, reset or missing socket and a timeout are `ERR_RUNTIME_UNREACHABLE`; 404 is `ERR_NOT_FOUND`. Safe for concurrent use.
  */
-import type { Duplex, Readable } from 'node:stream';
+import { Agent } from 'node:http';
+import { Readable } from 'node:stream';
 import Docker from 'dockerode';
 import type { Clock } from '../../../base/clock.js';
+import { isRecord } from '../../../base/is-record.js';
 import { RuntimeError, type RuntimeErrorCode } from '../runtime.js';
-import { ShortCalls } from './short-calls.js';
 
 export interface EngineOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
   readonly host: string;
-  /** Longest wait for an answer in milliseconds, streams excepted; 30 000 unless told. */
+  /** In milliseconds, for a stream until its headers arrive; 30 000 by default. */
   readonly callTimeoutMs?: number;
 }
 
-export interface EngineCall {
-  readonly query?: Readonly<Record<string, string | number | boolean>>;
-  readonly body?: unknown;
-  /** Sent as the request's body instead of JSON. */
-  readonly file?: Readable;
-  readonly registryAuth?: { readonly username: string; readonly password: string; readonly serveraddress: string };
-  /** Added to the general time limit, in milliseconds. */
+export interface CallOptions {
+  /** Added to the timeout, in milliseconds. */
   readonly extraTimeMs?: number;
+  /** Also ends a stream that the call returned. */
   readonly signal?: AbortSignal;
-  /** The code of a failure that is neither "unreachable" nor "not found"; `ERR_RUNTIME` unless told. */
+  /** The code of a failure that is neither "unreachable" nor "not found"; `ERR_RUNTIME` by default. */
   readonly code?: RuntimeErrorCode;
+}
+
+/** A call of dockerode. `cancellable` goes into its options. */
+export type EngineRequest<T> = (docker: Docker, cancellable: { readonly abortSignal: AbortSignal }) => Promise<T>;
+
+/** A request for docker-modem, the layer below dockerode. */
+export interface RawRequest {
+  readonly method: 'GET' | 'POST';
+  readonly path: string;
+  readonly query: object;
+  readonly body?: object;
+  readonly answer: 'json' | 'stream' | 'connection';
 }
 
 /** The newest version of the API that this code was written for. */
 const NEWEST_API_MINOR = 47;
-
-type Kind = 'json' | 'stream' | 'hijack';
-type Method = 'GET' | 'POST' | 'DELETE';
-
-/** What answers without a body stand for. */
-const ACCEPTED: Record<number, true> = { 200: true, 201: true, 204: true, 304: true };
+const MAX_IDLE_CONNECTIONS = 8;
 
 export class DockerEngine {
-  private readonly docker: Docker;
-  private readonly short: ShortCalls;
-  private readonly timeoutMs: number;
-  /** Minor number of the API's version that is spoken with the engine; asked for again after it was away. */
-  private minor: Promise<number> | undefined;
+  private readonly settings: Docker.DockerOptions;
+  /** Negotiated again after the engine was unreachable: another one may answer then. */
+  private session: Promise<{ readonly docker: Docker; readonly minor: number }> | undefined;
 
   constructor(
     private readonly clock: Clock,
     private readonly options: EngineOptions,
   ) {
-    const place = connection(options.host);
-    this.docker = new Docker({ host: undefined, ...place, protocol: 'http' });
-    this.short = new ShortCalls(place);
-    this.timeoutMs = options.callTimeoutMs ?? 30_000;
+    const agent = new Agent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
+    this.settings = { host: undefined, ...connection(options.host), protocol: 'http', ...{ agent } };
   }
 
-  /** A call whose whole answer is JSON. The caller states the wire shape: the engine is trusted to keep its API. */
-  async json<T>(method: Method, path: string, call: EngineCall = {}): Promise<T> {
-    return (await this.dial('json', method, path, call)) as T;
+  async call<T>(request: EngineRequest<T>, options: CallOptions = {}): Promise<T> {
+    const { docker } = await this.connect();
+    try {
+      return await this.send(docker, request, options);
+    } catch (error) {
+      if (error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE') this.session = undefined;
+      throw error;
+    }
   }
 
-  /** A call whose answer is read as it comes. The time limit ends with the answer's head. */
-  async stream(method: Method, path: string, call: EngineCall = {}): Promise<Readable> {
-    return (await this.dial('stream', method, path, call)) as Readable;
+  /** For the few requests whose dockerode method loses something; each caller says what. */
+  dial<T>({ method, path, query, body = {}, answer }: RawRequest, options: CallOptions = {}): Promise<T> {
+    const request = {
+      method,
+      path: `${path}?`,
+      options: { _query: query, _body: body },
+      statusCodes: { 200: true, 201: true },
+      isStream: answer !== 'json',
+      // An empty body of known length: the engine would take the end of a chunked one for the container's input.
+      ...(answer === 'connection' ? { hijack: true, file: Buffer.alloc(0), headers: { 'Content-Type': 'text/plain' } } : {}),
+    };
+    const dial: EngineRequest<T> = ({ modem }, cancellable) =>
+      new Promise((resolve, reject) => {
+        modem.dial({ ...request, ...cancellable }, (error, result) => (error ? reject(error) : resolve(result as T)));
+      });
+    return this.call(dial, options);
   }
 
-  /** A call that turns the connection into a two-way stream (exec, attach). */
-  async hijack(path: string, call: EngineCall = {}): Promise<Duplex> {
-    return (await this.dial('hijack', 'POST', path, call)) as Duplex;
+  version(): Promise<Docker.DockerVersion> {
+    return this.call((docker) => docker.version());
   }
 
   /** The version of the API in use is 1.`this`: the newest that both sides know. */
   async apiMinor(): Promise<number> {
-    const known = (this.minor ??= this.negotiate());
+    return (await this.connect()).minor;
+  }
+
+  private async connect(): Promise<{ readonly docker: Docker; readonly minor: number }> {
+    const session = (this.session ??= this.negotiate());
     try {
-      return await known;
+      return await session;
     } catch (error) {
-      if (this.minor === known) this.minor = undefined;
+      if (this.session === session) this.session = undefined;
       throw error;
     }
   }
 
-  private async negotiate(): Promise<number> {
-    const seen = (await this.send('json', 'GET', '/version', {})) as { ApiVersion?: string; MinAPIVersion?: string };
+  private async negotiate(): Promise<{ readonly docker: Docker; readonly minor: number }> {
+    const seen = await this.send(new Docker(this.settings), (docker) => docker.version(), {});
     const minorOf = (version = '') => Number(version.split('.')[1]) || 0;
-    return Math.max(minorOf(seen.MinAPIVersion), Math.min(minorOf(seen.ApiVersion), NEWEST_API_MINOR));
+    const minor = Math.max(minorOf(seen.MinAPIVersion), Math.min(minorOf(seen.ApiVersion), NEWEST_API_MINOR));
+    return { docker: new Docker({ ...this.settings, version: `v1.${minor}` }), minor };
   }
 
-  private async dial(kind: Kind, method: Method, path: string, call: EngineCall): Promise<unknown> {
-    const version = `/v1.${await this.apiMinor()}`;
-    try {
-      return await this.send(kind, method, version + path, call);
-    } catch (error) {
-      // Another engine may answer next time.
-      if (error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE') this.minor = undefined;
-      throw error;
-    }
-  }
-
-  private send(kind: Kind, method: Method, path: string, call: EngineCall): Promise<unknown> {
-    return kind === 'json' ? this.ask(method, path, call) : this.open(kind, method, path, call);
-  }
-
-  private async ask(
-    method: Method,
-    path: string,
-    { query, body, signal, code, extraTimeMs = 0 }: EngineCall,
-  ): Promise<unknown> {
-    const limitMs = this.timeoutMs + extraTimeMs;
-    let overdue = false;
-    let stop: () => void = () => undefined;
+  private async send<T>(docker: Docker, request: EngineRequest<T>, options: CallOptions): Promise<T> {
+    const { signal, extraTimeMs = 0, code = 'ERR_RUNTIME' } = options;
+    const limitMs = (this.options.callTimeoutMs ?? 30_000) + extraTimeMs;
+    const abort = new AbortController();
+    const stop = () => abort.abort();
+    let timedOut = false;
     const cancel = this.clock.timer(limitMs, () => {
-      overdue = true;
+      timedOut = true;
       stop();
     });
-    const onAbort = () => stop();
-    const onSent = (end: () => void) => {
-      stop = end;
-      if (signal?.aborted) end();
-    };
-    signal?.addEventListener('abort', onAbort, { once: true });
+    let isStream = false;
     try {
-      const answer = await this.short.send({ method, path: path + queryText(query), body, onSent });
-      const json = parseJson(answer.text);
-      if (ACCEPTED[answer.code]) return json;
-      const error = new EngineRefusal(answer.text.trim(), answer.code);
-      throw Object.assign(error, { json });
+      const answer = await new Promise<T>((resolve, reject) => {
+        // Some of dockerode's methods take no signal: their late answer is dropped.
+        abort.signal.addEventListener('abort', () => reject(new Error('the call was cancelled')), { once: true });
+        signal?.addEventListener('abort', stop, { once: true });
+        if (signal?.aborted) return stop();
+        request(docker, { abortSignal: abort.signal }).then((result) => {
+          if (abort.signal.aborted && result instanceof Readable) result.destroy();
+          resolve(result);
+        }, reject);
+      });
+      isStream = answer instanceof Readable;
+      if (answer instanceof Readable) answer.once('close', () => signal?.removeEventListener('abort', stop));
+      return answer;
     } catch (error) {
-      throw this.failure(error as EngineError, overdue ? limitMs : undefined, code ?? 'ERR_RUNTIME');
+      if (error instanceof RuntimeError) throw error;
+      throw this.failure(error as EngineError, timedOut ? limitMs : undefined, code);
     } finally {
       cancel();
-      signal?.removeEventListener('abort', onAbort);
+      if (!isStream) signal?.removeEventListener('abort', stop);
     }
-  }
-
-  private open(kind: Kind, method: Method, path: string, call: EngineCall): Promise<unknown> {
-    const abort = new AbortController();
-    let overdue = false;
-    const limitMs = this.timeoutMs + (call.extraTimeMs ?? 0);
-    const cancel = this.clock.timer(limitMs, () => {
-      overdue = true;
-      abort.abort();
-    });
-    const onAbort = () => abort.abort();
-    call.signal?.addEventListener('abort', onAbort, { once: true });
-    if (call.signal?.aborted) abort.abort();
-    // Without a body the modem would hold back the head of a call that becomes a stream, waiting for what is written first;
-    // and an end of a chunked body would be read as input of the container.
-    const bare = kind === 'hijack' && call.body === undefined;
-    const request = {
-      path: `${path}?`,
-      method,
-      options: { _query: call.query ?? {}, _body: call.body ?? {} },
-      isStream: true,
-      hijack: kind === 'hijack',
-      openStdin: kind === 'hijack' && !bare,
-      statusCodes: ACCEPTED,
-      abortSignal: abort.signal,
-      ...(call.file ? { file: call.file } : {}),
-      ...(bare ? { file: Buffer.alloc(0), headers: { 'Content-Type': 'text/plain' } } : {}),
-      ...(call.registryAuth ? { authconfig: call.registryAuth } : {}),
-    };
-    return new Promise((resolve, reject) => {
-      (this.docker.modem as Modem).dial(request, (error, answer) => {
-        cancel();
-        if (error) call.signal?.removeEventListener('abort', onAbort);
-        if (error) reject(this.failure(error, overdue ? limitMs : undefined, call.code ?? 'ERR_RUNTIME'));
-        else resolve(answer);
-      });
-    });
   }
 
   private failure(error: EngineError, overdueMs: number | undefined, code: RuntimeErrorCode): RuntimeError {
@@ -207,14 +178,9 @@ interface EngineError extends Error {
   readonly json?: unknown;
 }
 
-interface Modem {
-  dial(options: object, callback: (error: EngineError | null, answer: unknown) => void): void;
-}
-
 /** The engine's message without the decoration that the modem puts around it. */
 function textOf(error: EngineError): string {
-  if (typeof error.json === 'object' && error.json !== null && 'message' in error.json)
-    return String(error.json.message);
+  if (isRecord(error.json) && 'message' in error.json) return String(error.json['message']);
   return error.message.replace(/^\(HTTP code \d+\) [^-]*- /, '').trim();
 }
 
@@ -230,16 +196,11 @@ function connection(host: string): { socketPath: string } | { host: string; port
   return { host: url.hostname, port: url.port === '' ? 2375 : url.port };
 }
 
-function queryText(query: EngineCall['query']): string {
-  const pairs = Object.entries(query ?? {}).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
-  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
-}
-
 /** Longest line of a JSON stream in characters: a message of the engine is far below. */
 const MAX_LINE = 1 << 20;
 
 /** The JSON values of a stream that holds one a line (events, progress of pulls). Lines that are no JSON are skipped. */
-export async function* jsonLines(stream: Readable): AsyncGenerator<unknown> {
+export async function* jsonLines(stream: NodeJS.ReadableStream): AsyncGenerator<unknown> {
   let rest = '';
   const decoder = new TextDecoder();
   for await (const chunk of stream) {

@@ -1,4 +1,5 @@
 /** The engine's event stream as "look at this pod again". Reconnects for as long as it runs. */
+import type { Readable } from 'node:stream';
 import { backoffMs } from '../../../base/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -51,7 +52,7 @@ export class EngineEvents {
       try {
         await this.follow(signal, () => (failures = 0));
       } catch (error) {
-        if (!signal.aborted) this.log.warn('event stream of the engine broke', { error: errorText(error) });
+        if (!signal.aborted) this.log.warn("the engine's event stream failed", { error: errorText(error) });
       }
       failures++;
       await this.clock.sleep(backoffMs(failures, RECONNECT), signal).catch(() => undefined);
@@ -60,8 +61,8 @@ export class EngineEvents {
 
   private async follow(signal: AbortSignal, onConnected: () => void): Promise<void> {
     const filters = JSON.stringify({ type: ['container'], label: [`${LABEL.scope}=${this.scope}`], event: EVENTS });
-    const since = ((this.clock.nowMs() - OVERLAP_MS) / 1000).toFixed(3);
-    const stream = await this.engine.stream('GET', '/events', { query: { filters, since }, signal });
+    const since = Math.round(this.clock.nowMs() - OVERLAP_MS) / 1000;
+    const stream = (await this.engine.call((docker, cancellable) => docker.getEvents({ filters, since, ...cancellable }), { signal })) as Readable;
     onConnected();
     this.listener.connected();
     try {

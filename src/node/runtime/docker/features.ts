@@ -12,6 +12,8 @@ export interface EngineFeatures {
   readonly cgroupV2?: boolean;
   /** Where it keeps images and containers. */
   readonly directory?: string | undefined;
+  /** Present when containerd keeps the images. Engines before 27 do not tell its address. */
+  readonly imageStore?: { readonly snapshotter: string; readonly address: string | undefined };
 }
 
 export const PLAIN_ENGINE: EngineFeatures = {
@@ -26,11 +28,15 @@ interface Info {
   readonly CgroupDriver?: string;
   readonly CgroupVersion?: string;
   readonly DockerRootDir?: string;
+  readonly Driver?: string;
+  readonly DriverStatus?: readonly (readonly string[])[] | null;
+  readonly Containerd?: { readonly Address?: string } | null;
 }
 
 export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures> {
-  const { SecurityOptions, CgroupDriver, CgroupVersion, DockerRootDir } = await engine.json<Info>('GET', '/info');
+  const { SecurityOptions, CgroupDriver, CgroupVersion, DockerRootDir, Driver = '', DriverStatus, Containerd } = await engine.call<Info>((docker) => docker.info());
   const has = (name: string) => SecurityOptions?.some((option) => option.split(',').includes(`name=${name}`)) ?? false;
+  const hasImageStore = DriverStatus?.some(([, value]) => value === 'io.containerd.snapshotter.v1');
   return {
     remapsUsers: has('userns'),
     seLinux: has('selinux'),
@@ -38,5 +44,6 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     bySystemd: CgroupDriver === 'systemd',
     cgroupV2: CgroupVersion === '2',
     directory: DockerRootDir,
+    ...(hasImageStore ? { imageStore: { snapshotter: Driver, address: Containerd?.Address } } : {}),
   };
 }

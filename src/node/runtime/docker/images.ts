@@ -11,8 +11,8 @@ import { nativeProgram } from '../../../host/native.js';
 
 interface InspectedImage {
   readonly Id: string;
-  readonly RepoTags: readonly string[] | null;
-  readonly RepoDigests: readonly string[] | null;
+  readonly RepoTags?: readonly string[] | null | undefined;
+  readonly RepoDigests?: readonly string[] | null | undefined;
   readonly Size: number;
   readonly Config?: {
     readonly User?: string;
@@ -102,13 +102,13 @@ export class DockerImages {
   }
 
   private async readList(): Promise<readonly Image[]> {
-    const seen = await this.engine.json<InspectedImage[]>('GET', '/images/json');
+    const seen = await this.engine.call((docker, cancellable) => docker.listImages(cancellable));
     return seen.map(imageOf).filter(({ tags }) => !tags.some((tag) => tag.startsWith(`${PAUSE_REPOSITORY}:`)));
   }
 
   private async inspect(reference: string): Promise<InspectedImage | undefined> {
     try {
-      return await this.engine.json<InspectedImage>('GET', `/images/${encodeReference(reference)}/json`);
+      return (await this.engine.call((docker) => docker.getImage(encodeReference(reference)).inspect())) as InspectedImage;
     } catch (error) {
       if (isAbsent(error)) return undefined;
       throw error;
@@ -131,7 +131,7 @@ export class DockerImages {
 
   private async ownPlatform(): Promise<string> {
     this.platform ??= this.engine
-      .json<{ Os: string; Arch: string }>('GET', '/version')
+      .version()
       .then(({ Os, Arch }) => `${Os}/${Arch}`);
     try {
       return await this.platform;
@@ -144,19 +144,18 @@ export class DockerImages {
   async name(id: string, reference: string): Promise<void> {
     const digest = reference.split('@')[1];
     const { repository, tag } = splitReference(digest === undefined ? reference : pinnedTag(digest));
-    await this.engine.json('POST', `/images/${encodeReference(id)}/tag`, { query: { repo: repository, tag } });
+    await this.engine.call((docker, cancellable) => docker.getImage(encodeReference(id)).tag({ repo: repository, tag, ...cancellable }));
     this.changed();
   }
 
   async pull(reference: string, auth: { username: string; password: string } | undefined): Promise<Image> {
     const { repository, tag } = splitReference(reference);
-    const stream = await this.engine.stream('POST', '/images/create', {
-      query: { fromImage: repository, tag },
-      code: 'ERR_IMAGE_PULL',
-      ...(auth ? { registryAuth: { ...auth, serveraddress: registryOf(repository) } } : {}),
-      // The head of the answer comes after the registry was asked.
-      extraTimeMs: 60_000,
-    });
+    const login = auth ? { authconfig: { ...auth, serveraddress: registryOf(repository) } } : {};
+    const stream = await this.engine.call(
+      (docker, cancellable) => docker.createImage({ fromImage: repository, tag, ...login, ...cancellable }),
+      // The response starts after the registry was asked.
+      { code: 'ERR_IMAGE_PULL', extraTimeMs: 60_000 },
+    );
     await finish(stream, 'ERR_IMAGE_PULL');
     this.changed();
     const image = await this.status(reference);
@@ -170,7 +169,7 @@ export class DockerImages {
     // An id with several tags is refused: each tag is taken off, the last takes the image along.
     const names = image.RepoTags && image.RepoTags.length > 0 ? image.RepoTags : [image.Id];
     for (const name of names) {
-      await this.engine.json('DELETE', `/images/${encodeReference(name)}`).catch((error: unknown) => {
+      await this.engine.call((docker, cancellable) => docker.getImage(encodeReference(name)).remove({ ...cancellable, force: false })).catch((error: unknown) => {
         if (!isAbsent(error)) throw error;
       });
       this.changed();
@@ -178,9 +177,7 @@ export class DockerImages {
   }
 
   async load(archive: Readable): Promise<readonly string[]> {
-    const stream = await this.engine.stream('POST', '/images/load', {
-      file: archive,
-      query: { quiet: true },
+    const stream = await this.engine.call((docker, cancellable) => docker.loadImage(archive, { quiet: true, ...cancellable }), {
       // Reading the archive is bounded by whoever sends it; the limit is for an engine that hangs.
       extraTimeMs: 30 * 60_000,
     });
@@ -195,13 +192,13 @@ export class DockerImages {
 
   /** Imports a root file system as an image; does nothing beyond what the engine does for an import. */
   async import(archive: Readable, repository: string, tag: string): Promise<void> {
-    const query = { fromSrc: '-', repo: repository, tag };
-    await finish(await this.engine.stream('POST', '/images/create', { file: archive, query }), 'ERR_RUNTIME');
+    const stream = await this.engine.call((docker, cancellable) => docker.importImage(archive, { repo: repository, tag, ...cancellable }));
+    await finish(stream, 'ERR_RUNTIME');
     this.changed();
   }
 
   save(reference: string): Promise<Readable> {
-    return this.engine.stream('GET', `/images/${encodeReference(reference)}/get`, {
+    return this.engine.call(async (docker) => (await docker.getImage(encodeReference(reference)).get()) as Readable, {
       code: 'ERR_IMAGE_MISSING',
       extraTimeMs: SAVE_MS,
     });
@@ -228,7 +225,7 @@ function imageOf(seen: InspectedImage): Image {
 }
 
 /** Reads a progress stream to its end: the engine reports failures inside of it. Returns the plain messages. */
-async function finish(stream: Readable, code: 'ERR_IMAGE_PULL' | 'ERR_RUNTIME'): Promise<string[]> {
+async function finish(stream: NodeJS.ReadableStream, code: 'ERR_IMAGE_PULL' | 'ERR_RUNTIME'): Promise<string[]> {
   const messages: string[] = [];
   for await (const line of jsonLines(stream)) {
     if (typeof line !== 'object' || line === null) continue;
@@ -252,7 +249,10 @@ function isAbsent(error: unknown): boolean {
 
 /** Slashes stay: the engine's routes take the rest of the path as the name. */
 function encodeReference(reference: string): string {
-  return reference.split('/').map(encodeURIComponent).join('/');
+  const parts = reference.split('/');
+  // The engine would redirect such a path to another of its routes.
+  if (parts.some((part) => /^\.{0,2}$/.test(part))) throw new RuntimeError('ERR_RUNTIME', 'invalid reference format');
+  return parts.map(encodeURIComponent).join('/');
 }
 
 const pinnedTag = (digest: string) => `${PINNED}:${digest.replace(/[^\w.-]/g, '-')}`;

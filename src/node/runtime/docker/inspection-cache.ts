@@ -20,6 +20,10 @@ interface Asked {
 /** Inspections that run at the same time. */
 const PARALLEL = 8;
 
+/** By id or name. */
+export const inspectContainer = (engine: DockerEngine, id: string): Promise<InspectedContainer> =>
+  engine.call((docker, cancellable) => docker.getContainer(id).inspect(cancellable)) as Promise<InspectedContainer>;
+
 export class InspectionCache {
   private readonly entries = new Map<string, InspectedContainer>();
   private readonly expired = new Set<string>();
@@ -50,7 +54,7 @@ export class InspectionCache {
 
   /** Asks the engine, whatever is known. */
   async refresh(id: string): Promise<InspectedContainer> {
-    const answer = this.engine.json<InspectedContainer>('GET', `/containers/${id}/json`);
+    const answer = inspectContainer(this.engine, id);
     const asked: Asked = { id, answer, told: undefined };
     this.asking.add(asked);
     try {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/log.js';
-import { BroughtImages } from '../../../../src/node/images/brought-images.js';
+import { ManagedImages, type ImageOrigin } from '../../../../src/node/images/managed-images.js';
 import { ImageCollector } from '../../../../src/node/images/image-collector.js';
 import type { Container, Image } from '../../../../src/node/runtime/runtime.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
@@ -25,6 +25,7 @@ describe('image collector', () => {
     sizeBytes: 10,
     user: '',
   });
+  let origins: Record<string, ImageOrigin>;
   const names = () => images.map(({ tags }) => tags[0]);
 
   beforeEach(() => {
@@ -35,6 +36,7 @@ describe('image collector', () => {
     elsewhere = new Set();
     available = 10;
     events = [];
+    origins = {};
     collector = new ImageCollector(
       {
         clock,
@@ -52,7 +54,7 @@ describe('image collector', () => {
             return Promise.resolve();
           },
         },
-        brought: { has: (id) => Promise.resolve(own.has(id)), forget: () => Promise.resolve() },
+        managed: { originOf: (id) => Promise.resolve(own.has(id) ? (origins[id] ?? 'unknown') : undefined), forget: () => Promise.resolve() },
         room: () => Promise.resolve({ available, capacity: 100 }),
         keptElsewhere: ({ id }) => Promise.resolve(elsewhere.has(id)),
         nodeEvent: (reason) => events.push(reason),
@@ -88,26 +90,44 @@ describe('image collector', () => {
     await collector.collectAll();
     assert.deepEqual(names(), ['built:1', 'only:1']);
   });
+
+  it('goes by the recorded origin where the engine gives every image a digest', async () => {
+    images = ['imported', 'pulled', 'older'].map((name) => ({ ...image(name), hasLocalDigests: true }));
+    own = new Set(images.map(({ id }) => id));
+    origins = { 'sha256:imported': 'archive', 'sha256:pulled': 'registry' };
+    await collector.collectAll();
+    await clock.advance(120_000);
+    await collector.collectAll();
+    assert.deepEqual(names(), ['imported:1', 'older:1']);
+  });
 });
 
-describe('images that skein brought', () => {
+describe('managed images', () => {
   let directory: string;
   beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'images-'))));
   afterEach(() => rm(directory, { recursive: true }));
 
   it('are remembered over a restart', async () => {
-    const before = new BroughtImages(directory);
-    await Promise.all([before.add('a'), before.add('b')]);
+    const before = new ManagedImages(directory);
+    await Promise.all([before.add('a', 'registry'), before.add('b', 'archive')]);
     await before.forget('a');
-    const after = new BroughtImages(directory);
-    assert.deepEqual([await after.has('a'), await after.has('b')], [false, true]);
+    const after = new ManagedImages(directory);
+    assert.deepEqual([await after.originOf('a'), await after.originOf('b')], [undefined, 'archive']);
+  });
+
+  it('share their list with releases that keep no origins', async () => {
+    await writeFile(join(directory, 'images.json'), '["a"]');
+    const images = new ManagedImages(directory);
+    await images.add('b', 'registry');
+    assert.equal(await images.originOf('a'), 'unknown');
+    assert.equal(await readFile(join(directory, 'images.json'), 'utf8'), '["a","b"]');
   });
 
   it('are none when the file is damaged', async () => {
     await writeFile(join(directory, 'images.json'), '["a"');
-    const images = new BroughtImages(directory);
-    assert.equal(await images.has('a'), false);
-    await images.add('b');
-    assert.equal(await new BroughtImages(directory).has('b'), true);
+    const images = new ManagedImages(directory);
+    assert.equal(await images.originOf('a'), undefined);
+    await images.add('b', 'registry');
+    assert.equal(await new ManagedImages(directory).originOf('b'), 'registry');
   });
 });

@@ -7,12 +7,12 @@ import { Inventory } from '../../../../src/node/runtime/docker/inventory.js';
 describe('containers of the docker engine', () => {
   it('are removed once, whoever wants it meanwhile, and again when that failed', async () => {
     let asked = 0;
-    const json = async () => {
+    const call = async () => {
       asked++;
       await Promise.resolve();
       if (asked === 1) throw new Error('the engine restarts');
     };
-    const engine = { json } as unknown as DockerEngine;
+    const engine = { call } as unknown as DockerEngine;
     const containers = new EngineContainers(engine, new InspectionCache(engine), new Inventory(), 'node');
     await assert.rejects(containers.remove('c'), /restarts/);
     assert.equal(containers.isGoing('c'), false);

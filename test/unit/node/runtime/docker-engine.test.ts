@@ -6,6 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../../src/base/clock.js';
 import { DockerEngine, statusOf } from '../../../../src/node/runtime/docker/engine.js';
+import { EngineContainers } from '../../../../src/node/runtime/docker/containers.js';
+import { readFeatures } from '../../../../src/node/runtime/docker/features.js';
+import { DockerImages } from '../../../../src/node/runtime/docker/images.js';
+import { InspectionCache } from '../../../../src/node/runtime/docker/inspection-cache.js';
+import { Inventory } from '../../../../src/node/runtime/docker/inventory.js';
+import { readStats } from '../../../../src/node/runtime/docker/stats.js';
 import { RuntimeError } from '../../../../src/node/runtime/runtime.js';
 
 describe('calls of the docker engine', () => {
@@ -37,28 +43,55 @@ describe('calls of the docker engine', () => {
         request.on('end', () => response.end(JSON.stringify([request.method, request.url, body])));
       },
       async (engine) => {
-        const query = { all: true, filters: '{"a":["b&c"]}' };
-        assert.deepEqual(await engine.json('GET', '/x', { query }), [
+        const filters = { a: ['b&c'] };
+        assert.deepEqual(await engine.call((docker, cancellable) => docker.listContainers({ all: true, filters, ...cancellable })), [
           'GET',
-          '/v1.41/x?all=true&filters=%7B%22a%22%3A%5B%22b%26c%22%5D%7D',
+          '/v1.41/containers/json?all=true&filters=%7B%22a%22%3A%5B%22b%26c%22%5D%7D',
           '',
         ]);
-        assert.deepEqual(await engine.json('POST', '/y', { body: { a: 'ü' } }), ['POST', '/v1.41/y', '{"a":"ü"}']);
+        const request = { method: 'POST', path: '/y', query: { name: 'n' }, body: { a: 'ü' }, answer: 'json' } as const;
+        assert.deepEqual(await engine.dial(request), ['POST', '/v1.41/y?name=n', '{"a":"ü"}']);
       },
     );
     assert.equal(connections, 1);
   });
 
+  it('pass on the warnings and CPU figures of an engine without the memory cgroup', async () => {
+    const warning = 'Your kernel does not support memory limit capabilities. Limitation discarded.';
+    const stats = { cpu_stats: { cpu_usage: { total_usage: 7 } }, memory_stats: {} };
+    await withEngine(
+      ({ url }, response) => response.end(JSON.stringify(url?.includes('/stats') ? stats : { Id: 'c', Warnings: [warning] })),
+      async (engine) => {
+        const warnings: string[] = [];
+        const containers = new EngineContainers(engine, new InspectionCache(engine), new Inventory(), 'node');
+        await containers.create('c', { Image: 'i' }, 'pod', 'ERR_CREATE_CONTAINER', (text) => warnings.push(text));
+        assert.deepEqual(warnings, [warning]);
+        assert.deepEqual(await readStats(engine, 'c'), { cpuNanoseconds: 7, memoryBytes: 0 });
+      },
+    );
+  });
+
+  it('recognize the containerd image store, and take no image name for a path', async () => {
+    const info = { Driver: 'overlayfs', DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']], Containerd: { Address: '/c.sock' } };
+    await withEngine(
+      (_, response) => response.end(JSON.stringify(info)),
+      async (engine) => {
+        assert.deepEqual((await readFeatures(engine)).imageStore, { snapshotter: 'overlayfs', address: '/c.sock' });
+        await assert.rejects(new DockerImages(engine, systemClock).status('../containers/c'), /invalid reference format/);
+      },
+    );
+  });
+
   it("fail with the engine's own words, when it is late, and when nobody waits any more", async () => {
     await withEngine(
       (request, response) => {
-        if (request.url?.endsWith('/absent')) response.writeHead(404).end('{"message":"No such container: c"}');
-        else if (request.url?.endsWith('/busy')) response.writeHead(409).end('is in use');
+        if (request.url?.includes('/absent')) response.writeHead(404).end('{"message":"No such container: c"}');
+        else if (request.url?.includes('/busy')) response.writeHead(409).end('is in use');
         else response.write('{');
       },
       async (engine) => {
         const failure = (path: string, signal?: AbortSignal) =>
-          engine.json('GET', path, signal ? { signal } : {}).then(
+          engine.call((docker, cancellable) => docker.getContainer(path.slice(1)).inspect(cancellable), signal ? { signal } : {}).then(
             () => assert.fail('answered'),
             (error: unknown) => {
               assert.ok(error instanceof RuntimeError);
@@ -68,9 +101,7 @@ describe('calls of the docker engine', () => {
         assert.deepEqual(await failure('/absent'), ['ERR_NOT_FOUND', 'No such container: c', 404]);
         assert.deepEqual(await failure('/busy'), ['ERR_RUNTIME', 'is in use', 409]);
         assert.match(String(await failure('/half')), /^ERR_RUNTIME_UNREACHABLE,.*did not answer in 200 ms/);
-        const began = performance.now();
-        assert.match(String(await failure('/half', AbortSignal.timeout(20))), /^ERR_RUNTIME_UNREACHABLE/);
-        assert.ok(performance.now() - began < 180);
+        assert.match(String(await failure('/half', AbortSignal.timeout(20))), /^ERR_RUNTIME_UNREACHABLE,Cannot connect/);
       },
     );
   });

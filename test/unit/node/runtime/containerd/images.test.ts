@@ -43,7 +43,9 @@ describe('what images say of themselves', () => {
       platform: { os: 'linux', architecture, ...(variant === undefined ? {} : { variant }) },
     });
     const index = { manifests: [one('arm64', 'v8'), one('amd64'), one('amd64', 'v2')] };
-    assert.equal(choose(index, { os: 'linux', architecture: 'amd64' })?.digest, 'amd64v2');
+    assert.equal(choose(index, { os: 'linux', architecture: 'amd64' })?.digest, 'amd64');
+    const newer = { manifests: [one('amd64', 'v4'), one('amd64', 'v2'), one('amd64', 'v3')] };
+    assert.equal(choose(newer, { os: 'linux', architecture: 'amd64' })?.digest, 'amd64v2');
     assert.equal(choose(index, { os: 'linux', architecture: 's390x' }), undefined);
   });
 });
