@@ -54,7 +54,12 @@ export async function removeContainers(
     dataDir,
     node,
     imagesBefore,
-  }: { readonly host: string; readonly dataDir: string; readonly node?: string; readonly imagesBefore?: readonly string[] },
+  }: {
+    readonly host: string;
+    readonly dataDir: string;
+    readonly node?: string;
+    readonly imagesBefore?: readonly string[];
+  },
 ): Promise<{ readonly containers: number; readonly images: number }> {
   const engine = new DockerEngine(clock, { host, callTimeoutMs: 60_000 });
   const label = node === undefined ? LABEL.kind : `${LABEL.scope}=${node}`;
@@ -74,10 +79,12 @@ export async function removeContainers(
     if (imagesBefore.includes(Id) || !(wasPulled || RepoTags?.includes(PAUSE_IMAGE))) continue;
     // By its names: the engine then refuses what somebody else's container uses.
     for (const name of RepoTags?.length ? RepoTags : [Id]) {
-      const gone = await engine.call((docker) => docker.getImage(name).remove()).then(
-        () => true,
-        () => false,
-      );
+      const gone = await engine
+        .call((docker) => docker.getImage(name).remove())
+        .then(
+          () => true,
+          () => false,
+        );
       if (gone) images++;
     }
   }

@@ -29,7 +29,10 @@ export interface ContainerdHost {
 const START_MS = 20_000;
 const IMAGE = 'busybox:skein';
 
-export async function startContainerd(): Promise<ContainerdHost | { readonly unavailable: string }> {
+/** `cri` gives the settings of the CRI plugin, which is off otherwise, from containerd's own directory. */
+export async function startContainerd(
+  cri?: (directory: string) => Promise<string>,
+): Promise<ContainerdHost | { readonly unavailable: string }> {
   if (process.getuid?.() !== 0) return { unavailable: 'only root can start containerd' };
   const version = await promisify(execFile)('containerd', ['--version']).catch(() => undefined);
   if (!version) return { unavailable: 'containerd is not installed' };
@@ -41,9 +44,10 @@ export async function startContainerd(): Promise<ContainerdHost | { readonly una
     `version = 2
 root = "${directory}/root"
 state = "${directory}/state"
-disabled_plugins = ["io.containerd.grpc.v1.cri"]
+disabled_plugins = [${cri ? '' : '"io.containerd.grpc.v1.cri"'}]
 [grpc]
   address = "${address}"
+${cri ? `[plugins."io.containerd.grpc.v1.cri"]\n${await cri(directory)}` : ''}
 `,
   );
   const client = new ContainerdClient(systemClock, address, 'skein');

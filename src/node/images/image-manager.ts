@@ -196,7 +196,8 @@ export class ImageManager {
       const image = sent ?? (await this.fromRegistry(request, reference));
       // What the machine's owner had put here stays theirs, and what a registry has once sent stays known as pulled.
       const known = await managed?.originOf(image.id);
-      if (known === undefined ? image.id !== before?.id : !sent) await managed?.add(image.id, sent ? 'archive' : 'registry');
+      if (known === undefined ? image.id !== before?.id : !sent)
+        await managed?.add(image.id, sent ? 'archive' : 'registry');
       return image;
     } finally {
       const next = this.waiting.shift();

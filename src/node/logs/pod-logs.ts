@@ -184,7 +184,7 @@ export class PodLogs implements Service {
   }
 
   private complain(error: unknown): void {
-    this.deps.log.warn('logs of pods are not kept', { error: errorText(error) });
+    this.deps.log.warn('failed to write pod logs', { error: errorText(error) });
   }
 }
 

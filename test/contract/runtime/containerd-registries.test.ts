@@ -6,6 +6,8 @@ import { createServer } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
@@ -127,7 +129,10 @@ describe('registries on containerd', function () {
     const pullOnly = `[host."http://mirror.test:${mirror}"]\ncapabilities = ["pull"]`;
     await configure('_default', `server = "http://registry.test:${plain}"\n${pullOnly}`);
     await pulls('any.test/pinned:1');
-    assert.deepEqual(seen.map((line) => line.split('/')[3]), ['blobs', 'blobs']);
+    assert.deepEqual(
+      seen.map((line) => line.split('/')[3]),
+      ['blobs', 'blobs'],
+    );
   });
 
   it('goes through HTTPS_PROXY and HTTP_PROXY, but for NO_PROXY', async () => {
@@ -139,7 +144,10 @@ describe('registries on containerd', function () {
     await pulls(`registry.test:${secure}/app:1`, LOGIN);
     await behind(plain);
     await pulls('front.test/app:1');
-    assert.deepEqual([...new Set(seen)], [`CONNECT registry.test:${secure} me:p@ss`, `http://front.test:${plain} me:p@ss`]);
+    assert.deepEqual(
+      [...new Set(seen)],
+      [`CONNECT registry.test:${secure} me:p@ss`, `http://front.test:${plain} me:p@ss`],
+    );
     seen.length = 0;
     environment['NO_PROXY'] = 'other.test, .test';
     await pulls(`registry.test:${secure}/app:1`, LOGIN);
@@ -148,7 +156,11 @@ describe('registries on containerd', function () {
 
   it('fetches a layer once for all images that share it, and only asks with HEAD for an image that is here', async () => {
     const seen: string[] = [];
-    await behind(await servers.http((request, response) => (seen.push(`${request.method} ${request.url}`), forward(plain, request, response))));
+    await behind(
+      await servers.http(
+        (request, response) => (seen.push(`${request.method} ${request.url}`), forward(plain, request, response)),
+      ),
+    );
     const base = await layerOf(3 << 20);
     const [shared = ''] = await push(plain, 'one', [base, await layerOf(), base]);
     await push(plain, 'two', [base, await layerOf()]);
@@ -161,7 +173,10 @@ describe('registries on containerd', function () {
 
   it('tries again after a server error, and resumes a download that was cut', async () => {
     const [layer = ''] = await push(plain, 'cut', [await layerOf(200_000)]);
-    const start = (await (await fetch(`http://127.0.0.1:${plain}/v2/cut/blobs/${layer}`)).arrayBuffer()).slice(0, 50_000);
+    const start = (await (await fetch(`http://127.0.0.1:${plain}/v2/cut/blobs/${layer}`)).arrayBuffer()).slice(
+      0,
+      50_000,
+    );
     const ranges: unknown[] = [];
     const port = await servers.http((request, response) => {
       const turn = request.url?.includes(layer) ? ranges.push(request.headers.range) : 0;
@@ -238,7 +253,8 @@ describe('registries on containerd', function () {
     });
     await behind(port);
     const before = await runtime.listImages();
-    for (const [index, [, reason]] of cases.entries()) await assert.rejects(runtime.pullImage(`front.test/bad:${index}`), reason);
+    for (const [index, [, reason]] of cases.entries())
+      await assert.rejects(runtime.pullImage(`front.test/bad:${index}`), reason);
     await assert.rejects(runtime.pullImage(`front.test/bad@${config.digest}`), /does not match its digest/);
     for (const name of ['../app:1', 'front.test/../app:1', 'front.test/app:1?x']) {
       await assert.rejects(runtime.pullImage(name), /invalid reference format/);
@@ -246,11 +262,16 @@ describe('registries on containerd', function () {
     assert.deepEqual(await runtime.listImages(), before);
   });
 
-  it('loads archives with zstd layers, and refuses malformed ones', async () => {
+  it('loads compressed archives and zstd layers, and refuses malformed ones', async () => {
     const zstd = (input: Buffer) => execFileSync('zstd', ['-c'], { input });
     assert.deepEqual(await runtime.loadImage(await archiveOf('zstd:1', [await layerOf()], {}, zstd)), ['zstd:1']);
+    const compressed = gzipSync(await buffer(await archiveOf('gzip:1', [await layerOf()], {})));
+    assert.deepEqual(await runtime.loadImage(Readable.from([compressed])), ['gzip:1']);
+    await assert.rejects(runtime.loadImage(Readable.from([compressed.subarray(0, 99)])), /unexpected end/i);
     const load = async (listing: unknown, ...more: TarEntry[]) =>
-      runtime.loadImage(Readable.from([await tarOf([...more, { name: 'manifest.json', body: JSON.stringify(listing) }])]));
+      runtime.loadImage(
+        Readable.from([await tarOf([...more, { name: 'manifest.json', body: JSON.stringify(listing) }])]),
+      );
     const config = { name: 'c', body: configOf([]) };
     await writeFile(file('outside.json'), config.body);
     const link = { name: 'c', type: 'symlink', linkname: `../../..${file('outside.json')}` } as const;
@@ -259,6 +280,12 @@ describe('registries on containerd', function () {
     await assert.rejects(load({}), /not a list/);
     await assert.rejects(load([null]), /malformed/);
     await assert.rejects(load([{ Config: 'c', RepoTags: ['a b'] }], config), /invalid name/);
-    await assert.rejects(load(Array.from({ length: 1001 }, () => ({ Config: 'c' })), config), /more than 1000 images/);
+    await assert.rejects(
+      load(
+        Array.from({ length: 1001 }, () => ({ Config: 'c' })),
+        config,
+      ),
+      /more than 1000 images/,
+    );
   });
 });

@@ -64,7 +64,12 @@ describe('images on containerd', function () {
     cleanups.push(() => host.stop());
     const stateDirectory = await mkdtemp(join(tmpdir(), 'skein-runtime-'));
     cleanups.push(() => rm(stateDirectory, { recursive: true, force: true }));
-    const options = { address: host.address, stateDirectory, scope: 'images', registries: { directories: [], environment: {} } };
+    const options = {
+      address: host.address,
+      stateDirectory,
+      scope: 'images',
+      registries: { directories: [], environment: {} },
+    };
     const runtime = new ContainerdRuntime({ clock: systemClock, log: silentLogger }, options);
     await runtime.start();
     cleanups.push(() => runtime.stop());

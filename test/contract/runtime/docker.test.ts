@@ -158,7 +158,10 @@ describe('images on a docker engine', function () {
       const collector = new ImageCollector(
         {
           runtime,
-          managed: { originOf: (id) => Promise.resolve(managed.has(id) ? 'archive' : undefined), forget: () => Promise.resolve() },
+          managed: {
+            originOf: (id) => Promise.resolve(managed.has(id) ? 'archive' : undefined),
+            forget: () => Promise.resolve(),
+          },
           clock: systemClock,
           log: silentLogger,
           room: () => Promise.resolve(undefined),

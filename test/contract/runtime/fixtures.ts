@@ -24,7 +24,11 @@ export const podOf = (uid: string): SandboxConfig => ({
   annotations: {},
 });
 
-export const containerIn = ({ id, namespace, name, uid }: Sandbox, image: string, container: string): ContainerConfig => ({
+export const containerIn = (
+  { id, namespace, name, uid }: Sandbox,
+  image: string,
+  container: string,
+): ContainerConfig => ({
   pod: { namespace, name, uid },
   sandboxId: id,
   name: container,
@@ -51,7 +55,6 @@ export const containerIn = ({ id, namespace, name, uid }: Sandbox, image: string
   annotations: {},
 });
 
-
 export const digestOf = (bytes: Uint8Array): string => `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 
 export type TarEntry = Partial<Header> & { readonly name: string; readonly body?: string | Buffer };
@@ -67,7 +70,12 @@ export const configOf = (layers: readonly Buffer[], config: object = {}): Buffer
   Buffer.from(JSON.stringify({ ...ownPlatform(), config, rootfs: { type: 'layers', diff_ids: layers.map(digestOf) } }));
 
 /** As `docker save` writes it. `stored` gives the bytes that the archive has for a layer. */
-export async function archiveOf(name: string, layers: readonly Buffer[], config: object, stored = (layer: Buffer) => layer): Promise<Readable> {
+export async function archiveOf(
+  name: string,
+  layers: readonly Buffer[],
+  config: object,
+  stored = (layer: Buffer) => layer,
+): Promise<Readable> {
   const files = layers.map((layer, index) => ({ name: `${index}/layer.tar`, body: stored(layer) }));
   const listing = [{ Config: 'config.json', RepoTags: [name], Layers: files.map((file) => file.name) }];
   const documents = [
@@ -82,7 +90,14 @@ export async function shell(runtime: Runtime, id: string, script: string): Promi
   let output = '';
   const onStdout = (data: Uint8Array) => (output += Buffer.from(data).toString());
   const { signal } = new AbortController();
-  await runtime.exec(id, { command: ['sh', '-c', script], tty: false, stdin: undefined, onStdout, onStderr: onStdout, signal });
+  await runtime.exec(id, {
+    command: ['sh', '-c', script],
+    tty: false,
+    stdin: undefined,
+    onStdout,
+    onStderr: onStdout,
+    signal,
+  });
   return output.trim();
 }
 

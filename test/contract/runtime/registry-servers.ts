@@ -16,7 +16,8 @@ const HTPASSWD = 'me:$2b$04$9Z59JNIfCd7y3Wc.vEW/i.sKL1IA3zavtAvgDBEJv5vqvymvzPJV
 
 /** Names below `.test` are this machine, and no other name exists: a pull cannot reach a real registry. */
 export const lookup: LookupFunction = (hostname, { all }, done) => {
-  if (!hostname.endsWith('.test')) done(Object.assign(new Error(`no such host: ${hostname}`), { code: 'ENOTFOUND' }), []);
+  if (!hostname.endsWith('.test'))
+    done(Object.assign(new Error(`no such host: ${hostname}`), { code: 'ENOTFOUND' }), []);
   else if (all) done(null, [{ address: '127.0.0.1', family: 4 }]);
   else done(null, '127.0.0.1', 4);
 };
@@ -47,7 +48,10 @@ export class Servers {
     const config = {
       version: '0.1',
       storage: { filesystem: { rootdirectory: file('storage') } },
-      http: { addr: '127.0.0.1:0', ...(tls ? { tls: { certificate: file('server.crt'), key: file('server.key'), ...clients } } : {}) },
+      http: {
+        addr: '127.0.0.1:0',
+        ...(tls ? { tls: { certificate: file('server.crt'), key: file('server.key'), ...clients } } : {}),
+      },
       ...(login ? { auth: { htpasswd: { realm: 'test', path: file('htpasswd') } } } : {}),
     };
     const path = file(`registry-${this.registries++}.yml`);
@@ -68,7 +72,10 @@ export class Servers {
     });
   }
 
-  async http(handle: (request: IncomingMessage, response: ServerResponse) => unknown, server: Server = createServer()): Promise<number> {
+  async http(
+    handle: (request: IncomingMessage, response: ServerResponse) => unknown,
+    server: Server = createServer(),
+  ): Promise<number> {
     server.on('request', handle).listen(0, '127.0.0.1');
     await once(server, 'listening');
     this.stops.push(() => new Promise((resolve) => server.close(resolve).closeAllConnections()));

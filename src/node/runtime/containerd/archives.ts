@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module';
 import { Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
 import type TarStream from 'tar-stream';
 import { isRecord } from '../../../base/is-record.js';
 import { RuntimeError } from '../runtime.js';
@@ -40,8 +41,8 @@ export async function readArchive(content: Content, archive: Readable, lease: st
   const files = new Map<string, Descriptor>();
   const links = new Map<string, string>();
   const extract = tar().extract();
-  archive.once('error', (error: Error) => extract.destroy(error));
-  archive.pipe(extract);
+  // A failure shows in the loop below. The archive is left open, so that whoever sends it can be told why.
+  pipeline(decompressed(archive), extract as unknown as Writable).catch(() => undefined);
   let entries = 0;
   try {
     for await (const entry of extract) {
@@ -69,6 +70,27 @@ export async function readArchive(content: Content, archive: Readable, lease: st
   }));
 }
 
+const isGzip = (head: Uint8Array): boolean => head[0] === 0x1f && head[1] === 0x8b;
+
+/** `docker load` also takes an archive that is compressed as a whole. */
+async function* decompressed(archive: Readable): AsyncGenerator<Uint8Array> {
+  const parts = archive.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Uint8Array>;
+  let head = Buffer.alloc(0);
+  while (head.length < 2) {
+    const next = await parts.next();
+    if (next.done) break;
+    head = Buffer.concat([head, next.value]);
+  }
+  async function* whole() {
+    yield head;
+    yield* parts;
+  }
+  if (!isGzip(head)) return yield* whole();
+  const gunzip = createGunzip();
+  pipeline(whole(), gunzip).catch(() => undefined);
+  yield* gunzip;
+}
+
 /** As a layer. containerd finds out how a layer of the plain type is compressed; before 2.0 it knows no Docker type for zstd. */
 async function store(content: Content, source: AsyncIterable<unknown>, lease: string): Promise<Descriptor> {
   let head = Buffer.alloc(0);
@@ -79,7 +101,7 @@ async function store(content: Content, source: AsyncIterable<unknown>, lease: st
     }
   }
   const blob = await content.write(seen(), { lease });
-  return { ...blob, mediaType: MEDIA.dockerLayer + (head[0] === 0x1f && head[1] === 0x8b ? '.gzip' : '') };
+  return { ...blob, mediaType: MEDIA.dockerLayer + (isGzip(head) ? '.gzip' : '') };
 }
 
 function plain(path: string): string {

@@ -47,7 +47,7 @@ export interface CallOptions {
   readonly lease?: string | undefined;
 }
 
-export interface Conversation<Request extends object, Response> {
+export interface BidiStream<Request extends object, Response> {
   /** Says something and resolves with the answer to it. */
   ask(request: Request): Promise<Response>;
   end(): void;
@@ -114,7 +114,7 @@ export class ContainerdClient {
   }
 
   /** Both sides speak, one after the other. */
-  converse<Request extends object, Response>(method: Method, lease?: string): Conversation<Request, Response> {
+  openStream<Request extends object, Response>(method: Method, lease?: string): BidiStream<Request, Response> {
     const { path, request, response } = method;
     const call = this.connect().makeBidiStreamRequest<Request, Response>(
       path,
@@ -134,7 +134,7 @@ export class ContainerdClient {
       waiting = undefined;
     });
     call.on('end', () => {
-      failure ??= new RuntimeError('ERR_RUNTIME', 'containerd ended the conversation');
+      failure ??= new RuntimeError('ERR_RUNTIME', 'containerd closed the stream');
       waiting?.reject(failure);
     });
     return {

@@ -9,7 +9,7 @@ import { killSession } from '../kill-session.js';
 import { RuntimeError, type ExecOptions, type TakeOutput } from '../runtime.js';
 import { jsonAny, METHODS, type Any } from './api.js';
 import { unlessGone, type ContainerdClient } from './client.js';
-import { isRunning, type Known } from './containers.js';
+import { isRunning, type TrackedContainer } from './containers.js';
 import { FifoReader, makeFifos, openFifoWriter } from './fifos.js';
 import { followOutput } from './logs.js';
 
@@ -30,7 +30,7 @@ export class Commands {
   ) {}
 
   /** Runs a command and resolves with its exit code. An abort closes the streams; the process stays unless told. */
-  async exec(known: Known, options: ExecOptions): Promise<number> {
+  async exec(known: TrackedContainer, options: ExecOptions): Promise<number> {
     const { command, tty, stdin, signal } = options;
     const containerId = known.id;
     const process = await this.processOf(containerId);
@@ -93,7 +93,7 @@ export class Commands {
     }
   }
 
-  async attach(known: Known, options: Omit<ExecOptions, 'command'>): Promise<void> {
+  async attach(known: TrackedContainer, options: Omit<ExecOptions, 'command'>): Promise<void> {
     const { stdin, signal } = options;
     const { id: containerId, facts } = known;
     const folder = this.folderOf(containerId);

@@ -34,7 +34,7 @@ import type {
 import { METHODS, timestampMs, type Timestamp } from './api.js';
 import { ContainerdClient, unlessGone } from './client.js';
 import { Commands } from './commands.js';
-import { Containers, hasEnded, isRunning, type Known } from './containers.js';
+import { Containers, hasEnded, isRunning, type TrackedContainer } from './containers.js';
 import { followEvents, type EventListener } from './events.js';
 import { readHost } from './host.js';
 import { ContainerdImages } from './images.js';
@@ -78,7 +78,6 @@ type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: r
 const NAMESPACE = 'skein';
 const LOG: LogLimits = { maxBytes: 10 << 20, maxFiles: 5 };
 const SIGKILL = 9;
-const CERTS_DIRECTORIES = ['/etc/containerd/certs.d', '/etc/docker/certs.d'];
 
 export class ContainerdRuntime implements Runtime {
   readonly name = 'containerd';
@@ -103,8 +102,7 @@ export class ContainerdRuntime implements Runtime {
     this.namespace = options.namespace ?? NAMESPACE;
     const client = new ContainerdClient(deps.clock, address, this.namespace);
     this.client = client;
-    const { registries = { directories: CERTS_DIRECTORIES, environment: process.env } } = options;
-    this.images = new ContainerdImages(client, deps.clock, registries);
+    this.images = new ContainerdImages(client, deps.clock, options.registries);
     const records = new Records(join(stateDirectory, 'containers'));
     this.containers = new Containers({ ...deps, client }, records, scope, ({ facts }) => this.emit(facts.pod.uid));
     const { images, containers } = this;
@@ -179,7 +177,10 @@ export class ContainerdRuntime implements Runtime {
       return this.sandboxes.sandboxOf(known);
     } catch (error) {
       await this.removeSandbox(known.id).catch((cause: unknown) =>
-        this.deps.log.warn('a failed sandbox stays behind', { sandbox: known.id, error: errorText(cause) }),
+        this.deps.log.warn('failed to remove a sandbox that did not start', {
+          sandbox: known.id,
+          error: errorText(cause),
+        }),
       );
       throw new RuntimeError('ERR_SANDBOX', errorText(error), { cause: error });
     }
@@ -350,7 +351,7 @@ export class ContainerdRuntime implements Runtime {
   }
 
   /** Lets the program begin. Its time is written down first: if nobody sees its end, it had one. */
-  private async begin(known: Known, pid: number): Promise<void> {
+  private async begin(known: TrackedContainer, pid: number): Promise<void> {
     this.sandboxes.isSettled(known.id);
     await this.containers.began(known, pid, this.deps.clock.nowMs());
     try {
@@ -370,19 +371,19 @@ export class ContainerdRuntime implements Runtime {
     await this.client.call(METHODS.kill, { containerId, signal }).catch(() => undefined);
   }
 
-  private need(id: string): Known {
+  private need(id: string): TrackedContainer {
     const known = this.containers.get(id);
     if (!known) throw new RuntimeError('ERR_NOT_FOUND', `No such container: ${id}`);
     return known;
   }
 
-  private needRunning(id: string): Known {
+  private needRunning(id: string): TrackedContainer {
     const known = this.need(id);
     if (!isRunning(known)) throw new RuntimeError('ERR_NOT_FOUND', `Container ${id} is not running`);
     return known;
   }
 
-  private async observe(all: readonly Known[], uid?: string): Promise<Observed> {
+  private async observe(all: readonly TrackedContainer[], uid?: string): Promise<Observed> {
     await Promise.all(all.map((one) => this.sandboxes.settle(one)));
     const lone = this.sandboxes.lone.list(uid);
     const sandboxes = all.filter(({ facts }) => facts.kind === 'sandbox').map((one) => this.sandboxes.sandboxOf(one));
@@ -405,7 +406,7 @@ export class ContainerdRuntime implements Runtime {
         if (!known || known.pid !== pid) return this.containers.expire();
         this.containers.ended(known, exitCode, atMs).catch((error: unknown) => {
           this.containers.expire();
-          this.deps.log.warn('the end of a container is not written down', { container: id, error: errorText(error) });
+          this.deps.log.warn('failed to record a container exit', { container: id, error: errorText(error) });
         });
       },
       outOfMemory: (id) => void this.containers.ranOutOfMemory(id).catch(() => undefined),

@@ -10,11 +10,11 @@ import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../oom.js';
 import type { ContainerConfig, PodIdentity, SandboxConfig } from '../runtime.js';
 import { METHODS, STATUS, timestampMs, type Any, type FileSystemMount, type Timestamp } from './api.js';
 import type { ContainerdClient } from './client.js';
-import type { Course, Records } from './records.js';
+import type { RunRecord, Records } from './records.js';
 import { discardTask, releaseTask } from './tasks.js';
 
 /** What is remembered of a container with it. */
-export interface Facts {
+export interface ContainerMetadata {
   readonly kind: 'sandbox' | 'container';
   readonly pod: PodIdentity;
   readonly attempt: number;
@@ -33,12 +33,12 @@ export interface Facts {
   };
 }
 
-export interface Known {
+export interface TrackedContainer {
   readonly id: string;
-  readonly facts: Facts;
+  readonly facts: ContainerMetadata;
   readonly createdAtMs: number;
   readonly snapshot: string;
-  course: Course;
+  course: RunRecord;
   /** 0 unless it runs. */
   pid: number;
   /** Its file system, from when it was made until it starts. */
@@ -75,17 +75,17 @@ interface Task {
   readonly exitedAt: Timestamp | null;
 }
 
-export const extensionsOf = (facts: Facts): Readonly<Record<string, Any>> => ({
+export const extensionsOf = (facts: ContainerMetadata): Readonly<Record<string, Any>> => ({
   [EXTENSION]: { typeUrl: EXTENSION, value: Buffer.from(JSON.stringify(facts)) },
 });
 
-export const isRunning = ({ pid, course }: Known): boolean =>
+export const isRunning = ({ pid, course }: TrackedContainer): boolean =>
   pid > 0 && course.startedAtMs !== undefined && course.finishedAtMs === undefined;
-export const hasEnded = ({ course }: Known): boolean =>
+export const hasEnded = ({ course }: TrackedContainer): boolean =>
   course.finishedAtMs !== undefined || course.failure !== undefined;
 
 export class Containers {
-  private readonly known = new Map<string, Known>();
+  private readonly known = new Map<string, TrackedContainer>();
   private reading: Promise<void> | undefined;
   private isCurrent = false;
 
@@ -93,14 +93,14 @@ export class Containers {
     private readonly deps: { readonly client: ContainerdClient; readonly clock: Clock; readonly log: Logger },
     readonly records: Records,
     private readonly scope: string,
-    private readonly changed: (known: Known) => void,
+    private readonly changed: (known: TrackedContainer) => void,
   ) {}
 
-  get(id: string): Known | undefined {
+  get(id: string): TrackedContainer | undefined {
     return this.known.get(id);
   }
 
-  find(wanted: (known: Known) => boolean): Known | undefined {
+  find(wanted: (known: TrackedContainer) => boolean): TrackedContainer | undefined {
     return [...this.known.values()].find(wanted);
   }
 
@@ -110,17 +110,17 @@ export class Containers {
   }
 
   /** As containerd has them now. */
-  async all(): Promise<readonly Known[]> {
+  async all(): Promise<readonly TrackedContainer[]> {
     await this.refresh();
     return [...this.known.values()];
   }
 
-  async ofPod(uid: string): Promise<readonly Known[]> {
+  async ofPod(uid: string): Promise<readonly TrackedContainer[]> {
     if (!this.isCurrent) await this.refresh();
     return [...this.known.values()].filter(({ facts }) => facts.pod.uid === uid);
   }
 
-  add(known: Known): void {
+  add(known: TrackedContainer): void {
     this.known.set(known.id, known);
     this.changed(known);
   }
@@ -136,19 +136,19 @@ export class Containers {
     this.isCurrent = false;
   }
 
-  async began(known: Known, pid: number, startedAtMs: number): Promise<void> {
+  async began(known: TrackedContainer, pid: number, startedAtMs: number): Promise<void> {
     if (known.facts.container) known.cgroup = await memoryCgroupOf(known.id, pid);
     known.pid = pid;
     await this.write(known, { ...known.course, startedAtMs });
   }
 
-  async failed(known: Known, failure: string): Promise<void> {
+  async failed(known: TrackedContainer, failure: string): Promise<void> {
     await this.write(known, { failure, finishedAtMs: this.deps.clock.nowMs() });
     await discardTask(this.deps.client, known.id);
   }
 
   /** Writes down how it ended, once, and lets go of what watched over it. */
-  async ended(known: Known, exitCode: number, finishedAtMs: number): Promise<void> {
+  async ended(known: TrackedContainer, exitCode: number, finishedAtMs: number): Promise<void> {
     if (hasEnded(known)) return;
     known.ending ??= (async () => {
       try {
@@ -173,7 +173,7 @@ export class Containers {
     this.changed(known);
   }
 
-  private async write(known: Known, course: Course): Promise<void> {
+  private async write(known: TrackedContainer, course: RunRecord): Promise<void> {
     known.course = course;
     known.changes++;
     await this.records.write(known.id, course);
@@ -233,11 +233,11 @@ export class Containers {
   }
 
   private complain(error: unknown): void {
-    this.deps.log.warn('the end of a container is not written down', { error: errorText(error) });
+    this.deps.log.warn('failed to record a container exit', { error: errorText(error) });
   }
 }
 
-function factsIn(extensions: Readonly<Record<string, Any>>): Facts | undefined {
+function factsIn(extensions: Readonly<Record<string, Any>>): ContainerMetadata | undefined {
   const found = extensions[EXTENSION];
-  return found && (JSON.parse(Buffer.from(found.value).toString()) as Facts);
+  return found && (JSON.parse(Buffer.from(found.value).toString()) as ContainerMetadata);
 }

@@ -37,7 +37,7 @@ export class Content {
   ): Promise<Blob> {
     // containerd locks a name while it is written. With one of its own no write finds it locked, and what a failed one leaves goes with its lease.
     const ref = `skein-${randomUUID()}`;
-    const writer = this.client.converse<object, object>(METHODS.writeContent, lease);
+    const writer = this.client.openStream<object, object>(METHODS.writeContent, lease);
     const hash = createHash('sha256');
     let digest = expected;
     let offset = 0;

@@ -49,7 +49,7 @@ export async function followEvents(
       failures = 0;
       for (let next = await first; !next.done; next = await events.next()) hear(next.value, listener);
     } catch (error) {
-      if (!signal.aborted) log.warn('containerd tells no more', { error: errorText(error) });
+      if (!signal.aborted) log.warn('the event stream of containerd failed', { error: errorText(error) });
     }
     failures++;
     await clock.sleep(backoffMs(failures, RECONNECT), signal).catch(() => undefined);

@@ -42,6 +42,8 @@ const LEASE_MS = 24 * 3_600_000;
 /** Images whose descriptions are remembered. */
 const MAX_KNOWN = 500;
 
+const CERTS_DIRECTORIES = ['/etc/containerd/certs.d', '/etc/docker/certs.d'];
+
 export class ContainerdImages {
   readonly content: Content;
   private readonly platform = ownPlatform();
@@ -52,7 +54,7 @@ export class ContainerdImages {
   constructor(
     private readonly client: ContainerdClient,
     private readonly clock: Clock,
-    private readonly registries: RegistrySettings,
+    private readonly registries: RegistrySettings = { directories: CERTS_DIRECTORIES, environment: process.env },
   ) {
     this.content = new Content(client);
   }

@@ -15,7 +15,13 @@ import { RuntimeError, type ContainerConfig, type SandboxConfig, type Warn } fro
 import { jsonAny, METHODS, type FileSystemMount } from './api.js';
 import { loadDefaultProfile } from './apparmor.js';
 import { alreadyExists, isNotFound, type ContainerdClient } from './client.js';
-import { extensionsOf, SCOPE_LABEL, type Containers, type Facts, type Known } from './containers.js';
+import {
+  extensionsOf,
+  SCOPE_LABEL,
+  type Containers,
+  type ContainerMetadata,
+  type TrackedContainer,
+} from './containers.js';
 import { devicesAt } from './devices.js';
 import { makeFifos } from './fifos.js';
 import { createVolumes, fillVolumes, volumePaths } from './image-volumes.js';
@@ -56,7 +62,7 @@ const GROUP = 'io.containerd.runc.v2.group';
 /** Whom a container joins. */
 export interface Joined {
   readonly id: string;
-  readonly facts: Facts;
+  readonly facts: ContainerMetadata;
   readonly pid: number;
 }
 
@@ -114,12 +120,12 @@ export class Launcher {
     return join(this.settings.directory, 'log-writer');
   }
 
-  async createSandbox(config: SandboxConfig, resolvConfPath: string | undefined): Promise<Known> {
+  async createSandbox(config: SandboxConfig, resolvConfPath: string | undefined): Promise<TrackedContainer> {
     const id = randomBytes(32).toString('hex');
     const { namespace, name, uid, attempt, annotations } = config;
     const { hostname, hostNetwork, hostPid, hostIpc, shareProcessNamespace } = config;
     const sandbox = { hostname, hostNetwork, hostPid, hostIpc, shareProcessNamespace, resolvConfPath };
-    const facts: Facts = { kind: 'sandbox', pod: { namespace, name, uid }, attempt, annotations, sandbox };
+    const facts: ContainerMetadata = { kind: 'sandbox', pod: { namespace, name, uid }, attempt, annotations, sandbox };
     const spec = sandboxSpecification(id, config, this.sandboxRoot, this.hostFacts());
     await this.deps.containers.records.make(id);
     try {
@@ -139,7 +145,7 @@ export class Launcher {
     joined: Joined | undefined,
     processesOf: number | undefined,
     warn?: Warn,
-  ): Promise<Known> {
+  ): Promise<TrackedContainer> {
     const { images, containers } = this.deps;
     const id = randomBytes(32).toString('hex');
     const image = await images.use(config.imageId || config.image);
@@ -168,7 +174,14 @@ export class Launcher {
       const { pod, attempt, annotations, sandboxId, name, stdin, stdinOnce, tty } = config;
       const stopSignal = image.config.config?.StopSignal ?? 'SIGTERM';
       const container = { sandboxId, name, image: config.image, imageId: image.id, stdin, stdinOnce, tty, stopSignal };
-      const facts: Facts = { kind: 'container', pod, attempt, annotations, container, hasVolumes: volumes.length > 0 };
+      const facts: ContainerMetadata = {
+        kind: 'container',
+        pod,
+        attempt,
+        annotations,
+        container,
+        hasVolumes: volumes.length > 0,
+      };
       const group = joined?.facts.kind === 'sandbox' ? { [GROUP]: sandboxId } : {};
       const known = await this.create(id, facts, { ...spec, annotations: group }, image.name);
       known.rootfs = rootfs;
@@ -182,7 +195,7 @@ export class Launcher {
   }
 
   /** Makes the process, which waits. Resolves with its number. */
-  async launch(known: Known): Promise<number> {
+  async launch(known: TrackedContainer): Promise<number> {
     const { client } = this.deps;
     const { id, facts, snapshot } = known;
     let { rootfs = [] } = known;
@@ -238,7 +251,7 @@ export class Launcher {
     return this.host;
   }
 
-  private async create(id: string, facts: Facts, spec: object, image: string): Promise<Known> {
+  private async create(id: string, facts: ContainerMetadata, spec: object, image: string): Promise<TrackedContainer> {
     const { client, clock, containers } = this.deps;
     const runtime = await this.runtime();
     const snapshot = facts.kind === 'sandbox' ? '' : id;
@@ -259,7 +272,7 @@ export class Launcher {
     );
     const { createdAt } = made.container;
     const madeAtMs = createdAt ? createdAt.seconds * 1000 + Math.floor(createdAt.nanos / 1e6) : createdAtMs;
-    const known: Known = { id, facts, createdAtMs: madeAtMs, snapshot, course: {}, pid: 0, changes: 0 };
+    const known: TrackedContainer = { id, facts, createdAtMs: madeAtMs, snapshot, course: {}, pid: 0, changes: 0 };
     containers.add(known);
     return known;
   }
@@ -302,7 +315,7 @@ export class Launcher {
     processesOf: number | undefined,
   ): Promise<Place> {
     const sandbox = lone ?? joined?.facts.sandbox;
-    if (!sandbox) throw new RuntimeError('ERR_NOT_FOUND', 'the sandbox does not run');
+    if (!sandbox) throw new RuntimeError('ERR_NOT_FOUND', 'the sandbox is not running');
     const { hostname, hostNetwork, hostPid, hostIpc, resolvConfPath } = sandbox;
     const hostnamePath = join(folder, 'hostname');
     await writeFile(hostnamePath, `${hostname}\n`, { mode: 0o644 });
@@ -324,7 +337,7 @@ export class Launcher {
   }
 
   /** Output goes to a program that lives as long as the container. Where there is input without a terminal, containerd wants to be given all three. */
-  private async streamsOf(id: string, container: Facts['container']): Promise<object> {
+  private async streamsOf(id: string, container: ContainerMetadata['container']): Promise<object> {
     const { stdin = false, tty = false } = container ?? {};
     const folder = this.deps.containers.records.folderOf(id);
     const { maxBytes, maxFiles } = this.settings.log;

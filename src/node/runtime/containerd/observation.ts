@@ -2,8 +2,8 @@
 import os from 'node:os';
 import { RuntimeError, type Container } from '../runtime.js';
 import { failureCode } from './commands.js';
-import { hasEnded, isRunning, type Known } from './containers.js';
-import type { Course } from './records.js';
+import { hasEnded, isRunning, type TrackedContainer } from './containers.js';
+import type { RunRecord } from './records.js';
 
 /** Signals by name; others are real-time ones, told by number. */
 const SIGNALS: Readonly<Record<string, number>> = os.constants.signals;
@@ -12,7 +12,7 @@ export const signalNumber = (name = 'SIGTERM'): number =>
   SIGNALS[name.startsWith('SIG') ? name : `SIG${name}`] ?? (Number(name) || (SIGNALS['SIGTERM'] ?? 15));
 
 /** Undefined for a sandbox. */
-export function containerOf(known: Known): Container | undefined {
+export function containerOf(known: TrackedContainer): Container | undefined {
   const { id, facts, createdAtMs, course, pid } = known;
   const { container } = facts;
   if (!container) return undefined;
@@ -41,7 +41,7 @@ export function containerOf(known: Known): Container | undefined {
   };
 }
 
-function reasonOf({ failure, outOfMemory, exitCode }: Course): string {
+function reasonOf({ failure, outOfMemory, exitCode }: RunRecord): string {
   if (failure !== undefined) return 'ContainerCannotRun';
   if (outOfMemory) return 'OOMKilled';
   return exitCode === 0 ? 'Completed' : 'Error';

@@ -4,7 +4,7 @@ import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promise
 import { join } from 'node:path';
 
 /** What is not there did not happen. */
-export interface Course {
+export interface RunRecord {
   readonly startedAtMs?: number;
   readonly finishedAtMs?: number;
   readonly exitCode?: number;
@@ -28,7 +28,7 @@ export class Records {
     return folder;
   }
 
-  async write(id: string, course: Course): Promise<void> {
+  async write(id: string, course: RunRecord): Promise<void> {
     const path = join(this.folderOf(id), FILE);
     // An agent that ends may still write what the next one has heard, too.
     const draft = `${path}.${randomUUID()}`;
@@ -37,9 +37,9 @@ export class Records {
   }
 
   /** What cannot be read is not known. */
-  async read(id: string): Promise<Course> {
+  async read(id: string): Promise<RunRecord> {
     try {
-      return JSON.parse(await readFile(join(this.folderOf(id), FILE), 'utf8')) as Course;
+      return JSON.parse(await readFile(join(this.folderOf(id), FILE), 'utf8')) as RunRecord;
     } catch {
       return {};
     }

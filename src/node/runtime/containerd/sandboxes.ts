@@ -8,7 +8,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { LoneSandboxes, type LoneSandbox } from '../lone-sandboxes.js';
 import { RuntimeError, type PodNetwork, type Sandbox, type SandboxConfig } from '../runtime.js';
 import { SandboxNetwork } from '../sandbox-network.js';
-import { isRunning, type Containers, type Known } from './containers.js';
+import { isRunning, type Containers, type TrackedContainer } from './containers.js';
 
 export class Sandboxes {
   readonly lone: LoneSandboxes;
@@ -35,11 +35,11 @@ export class Sandboxes {
     return this.loneOf(sandbox);
   }
 
-  runningIn(sandboxId: string): Known | undefined {
+  runningIn(sandboxId: string): TrackedContainer | undefined {
     return this.containers.find((one) => one.facts.container?.sandboxId === sandboxId && isRunning(one));
   }
 
-  sandboxOf({ id, facts, createdAtMs, pid, ...rest }: Known): Sandbox {
+  sandboxOf({ id, facts, createdAtMs, pid, ...rest }: TrackedContainer): Sandbox {
     const ready = isRunning({ id, facts, createdAtMs, pid, ...rest });
     const hostNetwork = facts.sandbox?.hostNetwork ?? false;
     return {
@@ -64,7 +64,7 @@ export class Sandboxes {
   }
 
   /** Connects what an earlier life of the agent started. A failure is tried again by the next look. */
-  async settle(known: Known): Promise<void> {
+  async settle(known: TrackedContainer): Promise<void> {
     const { sandbox, container } = known.facts;
     const lone = container && this.lone.get(container.sandboxId);
     if (!isRunning(known) || this.settled.has(known.id)) return;

@@ -178,7 +178,7 @@ function baseMounts({ hostIpc, sharedMemory }: Place, privileged: boolean): obje
     { destination: '/sys/fs/cgroup', type: 'cgroup', source: 'cgroup', options: [...secure, 'relatime', mode] },
     shm === undefined
       ? { destination: '/dev/shm', type: 'tmpfs', source: 'shm', options: [...secure, 'mode=1777', 'size=65536k'] }
-      : { destination: '/dev/shm', type: 'bind', source: shm, options: ['rbind', 'rw'] },
+      : { destination: '/dev/shm', type: 'bind', source: shm, options: ['rbind', 'rprivate', 'rw'] },
   ];
 }
 
@@ -193,7 +193,12 @@ function mountsOf(config: ContainerConfig, place: Place): object[] {
   const wanted = config.mounts.filter(({ isDevice }) => !isDevice);
   const files = place.files
     .filter(([target]) => !wanted.some(({ containerPath }) => containerPath === target))
-    .map(([containerPath, hostPath]): Mount => ({ hostPath, containerPath, readOnly: false, propagation: 'private' }));
+    .map(([containerPath, hostPath]): Mount => ({
+      hostPath,
+      containerPath,
+      readOnly: config.readOnlyRootfs,
+      propagation: 'private',
+    }));
   // What lies below another mount comes after it.
   const depth = ({ containerPath }: Mount) => containerPath.split('/').filter(Boolean).length;
   return [...wanted, ...files].toSorted((a, b) => depth(a) - depth(b)).map(bindMount);
@@ -217,7 +222,7 @@ function resourcesOf({ resources, privileged }: ContainerConfig, devices: readon
   return {
     devices: [
       { allow: privileged, access: 'rwm' },
-      ...devices.map(({ type, major, minor, readOnly }) => ({
+      ...(privileged ? [] : devices).map(({ type, major, minor, readOnly }) => ({
         allow: true,
         type,
         major,

@@ -18,7 +18,8 @@ export async function unpack(
   lease: string | undefined,
 ): Promise<string> {
   const diffIds = config.rootfs?.diff_ids ?? [];
-  if (diffIds.length !== manifest.layers.length) throw new Error('the image has other layers than it says');
+  if (diffIds.length !== manifest.layers.length)
+    throw new Error('the manifest and the configuration of the image list different numbers of layers');
   const chain = chainIds(diffIds);
   let parent = '';
   for (const [at, name] of chain.entries()) {

@@ -25,7 +25,9 @@ export class EngineContainers {
     const request = { method: 'POST', path: '/containers/create', query: { name }, body, answer: 'json' } as const;
     const attempt = async () => {
       // Not `createContainer`: it drops the warnings, and repeats the whole body, with the pod's secrets, in the URL.
-      const { Id, Warnings } = await this.engine.dial<{ Id: string; Warnings?: readonly string[] | null }>(request, { code });
+      const { Id, Warnings } = await this.engine.dial<{ Id: string; Warnings?: readonly string[] | null }>(request, {
+        code,
+      });
       for (const warning of Warnings ?? []) warn?.(warning);
       this.inventory.made(Id, podUid);
       return Id;
@@ -41,9 +43,11 @@ export class EngineContainers {
 
   async start(id: string, code: RuntimeErrorCode): Promise<void> {
     try {
-      await this.engine.call((docker, cancellable) => docker.getContainer(id).start(cancellable), { code }).catch((error: unknown) => {
-        if (statusOf(error) !== NOT_MODIFIED) throw error;
-      });
+      await this.engine
+        .call((docker, cancellable) => docker.getContainer(id).start(cancellable), { code })
+        .catch((error: unknown) => {
+          if (statusOf(error) !== NOT_MODIFIED) throw error;
+        });
       this.inspections.tell(id, 'running');
     } catch (error) {
       // A failed start changes the exit code but not the state.
@@ -58,7 +62,8 @@ export class EngineContainers {
   /** SIGTERM (or the image's stop signal), the grace period, SIGKILL. */
   async stop(id: string, graceSeconds: number): Promise<void> {
     const seconds = Math.max(0, Math.ceil(graceSeconds));
-    const stop: EngineRequest<unknown> = (docker, cancellable) => docker.getContainer(id).stop({ t: seconds, ...cancellable });
+    const stop: EngineRequest<unknown> = (docker, cancellable) =>
+      docker.getContainer(id).stop({ t: seconds, ...cancellable });
     await ignoreAbsent(this.engine.call(stop, { extraTimeMs: seconds * 1000 + STOP_SLACK_MS }));
     this.inspections.tell(id, 'exited');
   }
@@ -70,7 +75,9 @@ export class EngineContainers {
   }
 
   async kill(id: string): Promise<void> {
-    await ignoreAbsent(this.engine.call((docker, cancellable) => docker.getContainer(id).kill({ signal: 'SIGKILL', ...cancellable })));
+    await ignoreAbsent(
+      this.engine.call((docker, cancellable) => docker.getContainer(id).kill({ signal: 'SIGKILL', ...cancellable })),
+    );
     this.inspections.tell(id, 'exited');
   }
 
@@ -89,7 +96,9 @@ export class EngineContainers {
   private async removeNow(id: string): Promise<void> {
     try {
       const status = await ignoreAbsent(
-        this.engine.call((docker, cancellable) => docker.getContainer(id).remove({ force: true, v: true, ...cancellable })),
+        this.engine.call((docker, cancellable) =>
+          docker.getContainer(id).remove({ force: true, v: true, ...cancellable }),
+        ),
       );
       // One that others are removing is there until the engine says otherwise.
       if (status !== 409) this.inventory.gone(id);

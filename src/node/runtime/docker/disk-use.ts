@@ -13,12 +13,17 @@ interface SizedContainer {
 /** Counting a layer of many files takes the engine a while. */
 const EXTRA_TIME_MS = 60_000;
 
+const WITH_SIZE = { size: true };
+
 export async function readDiskUse(
   engine: DockerEngine,
   id: string,
 ): Promise<{ readonly writtenBytes: number; readonly logBytes: number } | undefined> {
   try {
-    const seen = await engine.call<SizedContainer>((docker, cancellable) => docker.getContainer(id).inspect({ ...{ size: true }, ...cancellable }), { extraTimeMs: EXTRA_TIME_MS });
+    const seen = await engine.call<SizedContainer>(
+      (docker, cancellable) => docker.getContainer(id).inspect({ ...WITH_SIZE, ...cancellable }),
+      { extraTimeMs: EXTRA_TIME_MS },
+    );
     return { writtenBytes: seen.SizeRw ?? 0, logBytes: await logBytes(seen.LogPath ?? '') };
   } catch (error) {
     if (error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND') return undefined;

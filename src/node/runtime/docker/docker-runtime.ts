@@ -321,7 +321,9 @@ export class DockerRuntime implements Runtime {
 
   private listed(uid?: string): Promise<ListedContainer[]> {
     const label = [`${LABEL.scope}=${this.scope}`, ...(uid === undefined ? [] : [`${LABEL.podUid}=${uid}`])];
-    return this.engine.call((docker, cancellable) => docker.listContainers({ all: true, filters: { label }, ...cancellable }));
+    return this.engine.call((docker, cancellable) =>
+      docker.listContainers({ all: true, filters: { label }, ...cancellable }),
+    );
   }
 
   private async observe(uid: string | undefined): Promise<Observed> {

@@ -44,7 +44,7 @@ const NEWEST_API_MINOR = 47;
 const MAX_IDLE_CONNECTIONS = 8;
 
 export class DockerEngine {
-  private readonly settings: Docker.DockerOptions;
+  private readonly settings: Docker.DockerOptions & { readonly agent: Agent };
   /** Negotiated again after the engine was unreachable: another one may answer then. */
   private session: Promise<{ readonly docker: Docker; readonly minor: number }> | undefined;
 
@@ -53,7 +53,7 @@ export class DockerEngine {
     private readonly options: EngineOptions,
   ) {
     const agent = new Agent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
-    this.settings = { host: undefined, ...connection(options.host), protocol: 'http', ...{ agent } };
+    this.settings = { host: undefined, ...connection(options.host), protocol: 'http', agent };
   }
 
   async call<T>(request: EngineRequest<T>, options: CallOptions = {}): Promise<T> {
@@ -75,7 +75,9 @@ export class DockerEngine {
       statusCodes: { 200: true, 201: true },
       isStream: answer !== 'json',
       // An empty body of known length: the engine would take the end of a chunked one for the container's input.
-      ...(answer === 'connection' ? { hijack: true, file: Buffer.alloc(0), headers: { 'Content-Type': 'text/plain' } } : {}),
+      ...(answer === 'connection'
+        ? { hijack: true, file: Buffer.alloc(0), headers: { 'Content-Type': 'text/plain' } }
+        : {}),
     };
     const dial: EngineRequest<T> = ({ modem }, cancellable) =>
       new Promise((resolve, reject) => {

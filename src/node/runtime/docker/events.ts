@@ -62,7 +62,10 @@ export class EngineEvents {
   private async follow(signal: AbortSignal, onConnected: () => void): Promise<void> {
     const filters = JSON.stringify({ type: ['container'], label: [`${LABEL.scope}=${this.scope}`], event: EVENTS });
     const since = Math.round(this.clock.nowMs() - OVERLAP_MS) / 1000;
-    const stream = (await this.engine.call((docker, cancellable) => docker.getEvents({ filters, since, ...cancellable }), { signal })) as Readable;
+    const stream = (await this.engine.call(
+      (docker, cancellable) => docker.getEvents({ filters, since, ...cancellable }),
+      { signal },
+    )) as Readable;
     onConnected();
     this.listener.connected();
     try {

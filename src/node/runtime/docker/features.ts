@@ -34,7 +34,15 @@ interface Info {
 }
 
 export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures> {
-  const { SecurityOptions, CgroupDriver, CgroupVersion, DockerRootDir, Driver = '', DriverStatus, Containerd } = await engine.call<Info>((docker) => docker.info());
+  const {
+    SecurityOptions,
+    CgroupDriver,
+    CgroupVersion,
+    DockerRootDir,
+    Driver = '',
+    DriverStatus,
+    Containerd,
+  } = await engine.call<Info>((docker) => docker.info());
   const has = (name: string) => SecurityOptions?.some((option) => option.split(',').includes(`name=${name}`)) ?? false;
   const hasImageStore = DriverStatus?.some(([, value]) => value === 'io.containerd.snapshotter.v1');
   return {

@@ -7,7 +7,10 @@ import type { EngineFeatures } from './features.js';
 const CONTAINERD_ROOT = '/var/lib/containerd';
 
 /** With the containerd image store, the default since Docker 29, that is containerd's directory and not Docker's `data-root`. */
-export async function findImageDirectory(command: Command, { directory, imageStore }: EngineFeatures): Promise<string | undefined> {
+export async function findImageDirectory(
+  command: Command,
+  { directory, imageStore }: EngineFeatures,
+): Promise<string | undefined> {
   if (!imageStore) return directory;
   if (imageStore.address !== undefined) {
     // By `ctr`, which comes with containerd: a gRPC client of our own would stay in the agent's memory.

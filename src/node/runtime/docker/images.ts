@@ -108,7 +108,9 @@ export class DockerImages {
 
   private async inspect(reference: string): Promise<InspectedImage | undefined> {
     try {
-      return (await this.engine.call((docker) => docker.getImage(encodeReference(reference)).inspect())) as InspectedImage;
+      return (await this.engine.call((docker) =>
+        docker.getImage(encodeReference(reference)).inspect(),
+      )) as InspectedImage;
     } catch (error) {
       if (isAbsent(error)) return undefined;
       throw error;
@@ -130,9 +132,7 @@ export class DockerImages {
   }
 
   private async ownPlatform(): Promise<string> {
-    this.platform ??= this.engine
-      .version()
-      .then(({ Os, Arch }) => `${Os}/${Arch}`);
+    this.platform ??= this.engine.version().then(({ Os, Arch }) => `${Os}/${Arch}`);
     try {
       return await this.platform;
     } catch (error) {
@@ -144,7 +144,9 @@ export class DockerImages {
   async name(id: string, reference: string): Promise<void> {
     const digest = reference.split('@')[1];
     const { repository, tag } = splitReference(digest === undefined ? reference : pinnedTag(digest));
-    await this.engine.call((docker, cancellable) => docker.getImage(encodeReference(id)).tag({ repo: repository, tag, ...cancellable }));
+    await this.engine.call((docker, cancellable) =>
+      docker.getImage(encodeReference(id)).tag({ repo: repository, tag, ...cancellable }),
+    );
     this.changed();
   }
 
@@ -169,18 +171,23 @@ export class DockerImages {
     // An id with several tags is refused: each tag is taken off, the last takes the image along.
     const names = image.RepoTags && image.RepoTags.length > 0 ? image.RepoTags : [image.Id];
     for (const name of names) {
-      await this.engine.call((docker, cancellable) => docker.getImage(encodeReference(name)).remove({ ...cancellable, force: false })).catch((error: unknown) => {
-        if (!isAbsent(error)) throw error;
-      });
+      await this.engine
+        .call((docker, cancellable) => docker.getImage(encodeReference(name)).remove({ ...cancellable, force: false }))
+        .catch((error: unknown) => {
+          if (!isAbsent(error)) throw error;
+        });
       this.changed();
     }
   }
 
   async load(archive: Readable): Promise<readonly string[]> {
-    const stream = await this.engine.call((docker, cancellable) => docker.loadImage(archive, { quiet: true, ...cancellable }), {
-      // Reading the archive is bounded by whoever sends it; the limit is for an engine that hangs.
-      extraTimeMs: 30 * 60_000,
-    });
+    const stream = await this.engine.call(
+      (docker, cancellable) => docker.loadImage(archive, { quiet: true, ...cancellable }),
+      {
+        // Reading the archive is bounded by whoever sends it; the limit is for an engine that hangs.
+        extraTimeMs: 30 * 60_000,
+      },
+    );
     const tags: string[] = [];
     for (const line of await finish(stream, 'ERR_RUNTIME')) {
       const loaded = /^Loaded image(?: ID)?: (\S+)/.exec(line);
@@ -192,7 +199,9 @@ export class DockerImages {
 
   /** Imports a root file system as an image; does nothing beyond what the engine does for an import. */
   async import(archive: Readable, repository: string, tag: string): Promise<void> {
-    const stream = await this.engine.call((docker, cancellable) => docker.importImage(archive, { repo: repository, tag, ...cancellable }));
+    const stream = await this.engine.call((docker, cancellable) =>
+      docker.importImage(archive, { repo: repository, tag, ...cancellable }),
+    );
     await finish(stream, 'ERR_RUNTIME');
     this.changed();
   }

@@ -148,8 +148,11 @@ export function containerSpecification(
       ...('id' in place ? joined(place, setting.features) : own(place)),
       PidMode: pidMode(config, place),
       ...mountsOf(
-        [...config.mounts.filter(({ isDevice }) => !isDevice), ...startMounts(start)],
-        place.resolvConfPath,
+        [
+          ...config.mounts.filter(({ isDevice }) => !isDevice),
+          ...startMounts(start),
+          ...resolvConfMounts(config, place),
+        ],
         setting.features,
       ),
       Devices: config.mounts.filter(({ isDevice }) => isDevice).map(device),
@@ -220,12 +223,13 @@ const device = ({ hostPath, containerPath, readOnly }: Mount) => ({
   CgroupPermissions: readOnly ? 'r' : 'rwm',
 });
 
-function mountsOf(wanted: readonly Mount[], resolvConfPath: string | undefined, features: EngineFeatures): object {
-  const all = [...wanted];
-  if (resolvConfPath !== undefined && !wanted.some((mount) => mount.containerPath === '/etc/resolv.conf')) {
-    const containerPath = '/etc/resolv.conf';
-    all.push({ hostPath: resolvConfPath, containerPath, readOnly: false, relabel: true, propagation: 'private' });
-  }
+function resolvConfMounts({ mounts, readOnlyRootfs }: ContainerConfig, { resolvConfPath }: ContainerPlace): Mount[] {
+  const containerPath = '/etc/resolv.conf';
+  if (resolvConfPath === undefined || mounts.some((mount) => mount.containerPath === containerPath)) return [];
+  return [{ hostPath: resolvConfPath, containerPath, readOnly: readOnlyRootfs, relabel: true, propagation: 'private' }];
+}
+
+function mountsOf(all: readonly Mount[], features: EngineFeatures): object {
   const labelled = features.seLinux ? all.filter(({ relabel }) => relabel) : [];
   return {
     Mounts: all.filter((mount) => !labelled.includes(mount)).map((mount) => mountOf(mount, features)),

@@ -21,7 +21,9 @@ export async function readStats(engine: DockerEngine, id: string): Promise<Conta
   // Without one-shot the engine takes a second to make a second reading.
   const query = { stream: false, 'one-shot': true } as const;
   try {
-    const stats = await engine.call<EngineStats>((docker, cancellable) => docker.getContainer(id).stats({ ...query, ...cancellable }));
+    const stats = await engine.call<EngineStats>((docker, cancellable) =>
+      docker.getContainer(id).stats({ ...query, ...cancellable }),
+    );
     const memory = stats.memory_stats ?? {};
     const cpuNanoseconds = stats.cpu_stats?.cpu_usage?.total_usage ?? 0;
     // Without the memory cgroup a running container has only CPU figures.

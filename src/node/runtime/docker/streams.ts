@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import type { Duplex, Readable } from 'node:stream';
+import type Docker from 'dockerode';
 import type { Clock } from '../../../base/clock.js';
 import type { ExecOptions, LogChunk, LogOptions, TakeOutput } from '../runtime.js';
 import { RuntimeError } from '../runtime.js';
@@ -51,7 +52,9 @@ export async function* readLogs(
   if (options.sinceMs !== undefined) query['since'] = (options.sinceMs / 1000).toFixed(3);
   let stream: Readable | undefined;
   try {
-    stream = await engine.stream('GET', `/containers/${id}/logs`, { query, signal: options.signal });
+    // Not `logs`: without `follow` it reads the whole log into memory.
+    const request = { method: 'GET', path: `/containers/${id}/logs`, query, answer: 'stream' } as const;
+    stream = await engine.dial<Readable>(request, { signal: options.signal });
     yield* tty ? plain(stream) : demultiplex(stream);
   } catch (error) {
     if (!options.signal.aborted) throw error;
@@ -70,32 +73,37 @@ const LATE_START_MS = 5 * 60_000;
 export async function runExec(engine: DockerEngine, clock: Clock, id: string, options: ExecOptions): Promise<number> {
   const made: { id?: string } = {};
   options.observe?.(async () => made.id !== undefined && hasBegun(await stateOf(engine, made.id)));
-  const created = await engine.json<{ Id: string }>('POST', `/containers/${id}/exec`, {
-    body: {
-      AttachStdin: options.stdin !== undefined,
-      AttachStdout: true,
-      AttachStderr: true,
-      Tty: options.tty,
-      Cmd: options.command,
+  const settings = {
+    AttachStdin: options.stdin !== undefined,
+    AttachStdout: true,
+    AttachStderr: true,
+    Tty: options.tty,
+    Cmd: [...options.command],
+  };
+  const created = await engine.call(
+    (docker, cancellable) => docker.getContainer(id).exec({ ...settings, ...cancellable }),
+    {
+      signal: options.signal,
+      code: 'ERR_EXEC',
     },
-    signal: options.signal,
-    code: 'ERR_EXEC',
-  });
-  made.id = created.Id;
+  );
+  made.id = created.id;
   try {
-    const body = { Detach: false, Tty: options.tty };
-    const connection = await engine.hijack(`/exec/${created.Id}/start`, { body, code: 'ERR_EXEC' });
-    await relay(engine, connection, `/exec/${created.Id}`, options);
+    const start = { Detach: false, Tty: options.tty, hijack: true, stdin: true };
+    const connection = await engine.call((_, cancellable) => created.start({ ...start, ...cancellable }), {
+      code: 'ERR_EXEC',
+    });
+    await relay(engine, connection, () => created, options);
   } finally {
-    if (options.signal.aborted && options.killOnAbort) await killExec(engine, clock, created.Id);
+    if (options.signal.aborted && options.killOnAbort) await killExec(engine, clock, created.id);
   }
   options.signal.throwIfAborted();
   for (let tries = 0; tries < EXIT_CODE_TRIES; tries++) {
-    const state = await stateOf(engine, created.Id);
+    const state = await stateOf(engine, created.id);
     if (!state.Running && state.ExitCode !== null) return state.ExitCode;
     await clock.sleep(EXIT_CODE_PAUSE_MS, options.signal);
   }
-  throw new RuntimeError('ERR_EXEC', 'docker did not tell the exit code of the command');
+  throw new RuntimeError('ERR_EXEC', 'docker did not report the exit code of the command');
 }
 
 interface ExecState {
@@ -108,7 +116,8 @@ interface ExecState {
 /** The engine knows the process once it runs the command. */
 const hasBegun = ({ Pid, ExitCode }: ExecState): boolean => Pid > 0 || ExitCode !== null;
 
-const stateOf = (engine: DockerEngine, execId: string) => engine.json<ExecState>('GET', `/exec/${execId}/json`);
+const stateOf = (engine: DockerEngine, execId: string) =>
+  engine.call<ExecState>((docker, cancellable) => docker.getExec(execId).inspect(cancellable));
 
 /**
  * The engine has no call that ends a command, but it tells its process, which leads a session of its own. On a busy machine the
@@ -141,7 +150,9 @@ export async function runAttach(
   options: Omit<ExecOptions, 'command'>,
 ): Promise<void> {
   const query = { stream: true, stdout: true, stderr: true, stdin: options.stdin !== undefined };
-  const connection = await engine.hijack(`/containers/${id}/attach`, { query, code: 'ERR_EXEC' });
+  // Not `attach`: it also sends its options as a body, which the engine passes to the container as input.
+  const request = { method: 'POST', path: `/containers/${id}/attach`, query, answer: 'connection' } as const;
+  const connection = await engine.dial<Duplex>(request, { code: 'ERR_EXEC' });
   const done = new AbortController();
   const signal = AbortSignal.any([options.signal, done.signal]);
   const output = { isSeen: false };
@@ -154,20 +165,25 @@ export async function runAttach(
     (stopped) => stopped && clock.timer(STOPPED_OUTPUT_MS, () => output.isSeen || done.abort()),
   );
   const takers = { onStdout: noting(options.onStdout), onStderr: noting(options.onStderr) };
-  await relay(engine, connection, `/containers/${id}`, { ...options, ...takers, tty, signal });
+  await relay(engine, connection, (docker) => docker.getContainer(id), { ...options, ...takers, tty, signal });
 }
 
 const isStopped = (engine: DockerEngine, id: string): Promise<boolean> =>
-  engine.json<{ State: { Running: boolean } }>('GET', `/containers/${id}/json`).then(
-    ({ State }) => !State.Running,
-    (error: unknown) => error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND',
-  );
+  engine
+    .call((docker, cancellable) => docker.getContainer(id).inspect(cancellable))
+    .then(
+      ({ State }) => !State.Running,
+      (error: unknown) => error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND',
+    );
+
+/** What has the terminal: a container or an exec. */
+type Terminal = (docker: Docker) => { resize(options: object): Promise<unknown> };
 
 /** Copies both ways until the engine closes its side. */
 async function relay(
   engine: DockerEngine,
   connection: Duplex,
-  resizePath: string,
+  terminal: Terminal,
   options: Omit<ExecOptions, 'command'>,
 ): Promise<void> {
   const close = () => connection.destroy();
@@ -177,7 +193,7 @@ async function relay(
   connection.on('error', () => undefined);
   const ended = new AbortController();
   const input = options.stdin ? copyInput(options.stdin, connection, ended.signal) : undefined;
-  const sizes = options.resize ? applySizes(engine, resizePath, options.resize, ended.signal) : undefined;
+  const sizes = options.resize ? applySizes(engine, terminal, options.resize, ended.signal) : undefined;
   try {
     for await (const chunk of options.tty ? plain(connection) : demultiplex(connection)) {
       await (chunk.stream === 'stderr' ? options.onStderr : options.onStdout)(chunk.data);
@@ -219,13 +235,15 @@ async function copyInput(source: Readable, connection: Duplex, ended: AbortSigna
 
 async function applySizes(
   engine: DockerEngine,
-  path: string,
+  terminal: Terminal,
   sizes: NonNullable<ExecOptions['resize']>,
   ended: AbortSignal,
 ): Promise<void> {
   for await (const size of sizes) {
     if (ended.aborted) return;
     // A terminal that is gone already cannot be resized, which nobody misses.
-    await engine.json('POST', `${path}/resize`, { query: { h: size.rows, w: size.columns } }).catch(() => undefined);
+    await engine
+      .call((docker, cancellable) => terminal(docker).resize({ h: size.rows, w: size.columns, ...cancellable }))
+      .catch(() => undefined);
   }
 }

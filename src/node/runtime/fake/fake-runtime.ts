@@ -209,7 +209,7 @@ export class FakeRuntime implements Runtime {
     const container = this.containerOf(id);
     if (container.running) return;
     const sandbox = this.sandboxes.get(container.config.sandboxId);
-    const problem = sandbox?.state === 'ready' ? container.program.startError : 'the sandbox does not run';
+    const problem = sandbox?.state === 'ready' ? container.program.startError : 'the sandbox is not running';
     if (problem === undefined) {
       container.start(++this.lastPid);
       return;

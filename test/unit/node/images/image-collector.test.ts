@@ -54,7 +54,10 @@ describe('image collector', () => {
             return Promise.resolve();
           },
         },
-        managed: { originOf: (id) => Promise.resolve(own.has(id) ? (origins[id] ?? 'unknown') : undefined), forget: () => Promise.resolve() },
+        managed: {
+          originOf: (id) => Promise.resolve(own.has(id) ? (origins[id] ?? 'unknown') : undefined),
+          forget: () => Promise.resolve(),
+        },
         room: () => Promise.resolve({ available, capacity: 100 }),
         keptElsewhere: ({ id }) => Promise.resolve(elsewhere.has(id)),
         nodeEvent: (reason) => events.push(reason),

@@ -120,7 +120,7 @@ describe('image manager', () => {
     assert.equal(first.ok && first.image.foreign, undefined);
     const second = await manager.ensure(request('web:2'));
     assert.equal(second.ok && second.image.foreign, true);
-    const text = 'Container image "web:2" is for linux/s390x, and no other can be had';
+    const text = 'Container image "web:2" is for linux/s390x, and none for this node is available';
     assert.equal(events.at(-1), `Warning ForeignImage ${text}`);
   });
 });

@@ -44,11 +44,10 @@ describe('calls of the docker engine', () => {
       },
       async (engine) => {
         const filters = { a: ['b&c'] };
-        assert.deepEqual(await engine.call((docker, cancellable) => docker.listContainers({ all: true, filters, ...cancellable })), [
-          'GET',
-          '/v1.41/containers/json?all=true&filters=%7B%22a%22%3A%5B%22b%26c%22%5D%7D',
-          '',
-        ]);
+        assert.deepEqual(
+          await engine.call((docker, cancellable) => docker.listContainers({ all: true, filters, ...cancellable })),
+          ['GET', '/v1.41/containers/json?all=true&filters=%7B%22a%22%3A%5B%22b%26c%22%5D%7D', ''],
+        );
         const request = { method: 'POST', path: '/y', query: { name: 'n' }, body: { a: 'ü' }, answer: 'json' } as const;
         assert.deepEqual(await engine.dial(request), ['POST', '/v1.41/y?name=n', '{"a":"ü"}']);
       },
@@ -60,7 +59,8 @@ describe('calls of the docker engine', () => {
     const warning = 'Your kernel does not support memory limit capabilities. Limitation discarded.';
     const stats = { cpu_stats: { cpu_usage: { total_usage: 7 } }, memory_stats: {} };
     await withEngine(
-      ({ url }, response) => response.end(JSON.stringify(url?.includes('/stats') ? stats : { Id: 'c', Warnings: [warning] })),
+      ({ url }, response) =>
+        response.end(JSON.stringify(url?.includes('/stats') ? stats : { Id: 'c', Warnings: [warning] })),
       async (engine) => {
         const warnings: string[] = [];
         const containers = new EngineContainers(engine, new InspectionCache(engine), new Inventory(), 'node');
@@ -72,12 +72,19 @@ describe('calls of the docker engine', () => {
   });
 
   it('recognize the containerd image store, and take no image name for a path', async () => {
-    const info = { Driver: 'overlayfs', DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']], Containerd: { Address: '/c.sock' } };
+    const info = {
+      Driver: 'overlayfs',
+      DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']],
+      Containerd: { Address: '/c.sock' },
+    };
     await withEngine(
       (_, response) => response.end(JSON.stringify(info)),
       async (engine) => {
         assert.deepEqual((await readFeatures(engine)).imageStore, { snapshotter: 'overlayfs', address: '/c.sock' });
-        await assert.rejects(new DockerImages(engine, systemClock).status('../containers/c'), /invalid reference format/);
+        await assert.rejects(
+          new DockerImages(engine, systemClock).status('../containers/c'),
+          /invalid reference format/,
+        );
       },
     );
   });
@@ -91,17 +98,25 @@ describe('calls of the docker engine', () => {
       },
       async (engine) => {
         const failure = (path: string, signal?: AbortSignal) =>
-          engine.call((docker, cancellable) => docker.getContainer(path.slice(1)).inspect(cancellable), signal ? { signal } : {}).then(
-            () => assert.fail('answered'),
-            (error: unknown) => {
-              assert.ok(error instanceof RuntimeError);
-              return [error.code, error.message, statusOf(error)];
-            },
-          );
+          engine
+            .call(
+              (docker, cancellable) => docker.getContainer(path.slice(1)).inspect(cancellable),
+              signal ? { signal } : {},
+            )
+            .then(
+              () => assert.fail('answered'),
+              (error: unknown) => {
+                assert.ok(error instanceof RuntimeError);
+                return [error.code, error.message, statusOf(error)];
+              },
+            );
         assert.deepEqual(await failure('/absent'), ['ERR_NOT_FOUND', 'No such container: c', 404]);
         assert.deepEqual(await failure('/busy'), ['ERR_RUNTIME', 'is in use', 409]);
         assert.match(String(await failure('/half')), /^ERR_RUNTIME_UNREACHABLE,.*did not answer in 200 ms/);
-        assert.match(String(await failure('/half', AbortSignal.timeout(20))), /^ERR_RUNTIME_UNREACHABLE,Cannot connect/);
+        assert.match(
+          String(await failure('/half', AbortSignal.timeout(20))),
+          /^ERR_RUNTIME_UNREACHABLE,Cannot connect/,
+        );
       },
     );
   });

@@ -6,13 +6,13 @@ describe('inspections of containers', () => {
   /** An engine whose container is in the given state; answers when it is let. */
   function make() {
     const engine = { status: 'created', asked: 0, answer: () => undefined as void, slow: false };
-    const json = async () => {
+    const call = async () => {
       engine.asked++;
       const seen = { Id: 'c', State: { Status: engine.status } };
       if (engine.slow) await new Promise<void>((resolve) => (engine.answer = resolve));
       return seen;
     };
-    const inspections = new InspectionCache({ json } as unknown as DockerEngine);
+    const inspections = new InspectionCache({ call } as unknown as DockerEngine);
     const look = async () => (await inspections.named(['c'])).map(({ State }) => State.Status);
     return { engine, inspections, look };
   }

@@ -91,7 +91,8 @@ export class RegistryClient {
           received += fresh.length;
           yield fresh;
         }
-        if (received < size) throw new PullError(`${host}: ${digest} ended after ${received} of ${size} bytes`, { transient: true });
+        if (received < size)
+          throw new PullError(`${host}: ${digest} ended after ${received} of ${size} bytes`, { transient: true });
       } catch (error) {
         if (!isTransient(error) || resumes >= MAX_RESUMES) throw error;
         await clock.sleep(backoffMs(resumes + 1, RETRY), signal);
@@ -137,7 +138,14 @@ export class RegistryClient {
       const authorization = this.authorizations.get(endpoint);
       const secrets = { ...endpoint.headers, ...(authorization === undefined ? {} : { authorization }) };
       const { tls } = endpoint;
-      return this.deps.transport.send({ method, url, tls, headers: { accept: ACCEPT, ...headers }, secrets, isVerified });
+      return this.deps.transport.send({
+        method,
+        url,
+        tls,
+        headers: { accept: ACCEPT, ...headers },
+        secrets,
+        isVerified,
+      });
     };
     const response = await send();
     if (endpoint.isGuess) this.endpoints = [endpoint];
@@ -152,7 +160,8 @@ export class RegistryClient {
   /** Answers a challenge: Basic (RFC 7617), or Bearer with Docker's token service. */
   private async authorize(endpoint: Endpoint, challenge: string): Promise<string | undefined> {
     const { credentials, reference } = this;
-    const basic = credentials && `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64')}`;
+    const basic =
+      credentials && `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64')}`;
     const fields = new Map(Array.from(challenge.matchAll(/\b(\w+)="([^"]*)"/g), ([, name, value]) => [name, value]));
     const realm = fields.get('realm') ?? '';
     if (!/^bearer/i.test(challenge) || !/^https?:/i.test(realm) || !URL.canParse(realm)) return basic;
@@ -171,7 +180,9 @@ export class RegistryClient {
     const response = await transport.send({ method: 'GET', url, tls, headers: {}, secrets });
     if (response.status !== 200) {
       response.message.destroy();
-      throw new PullError(`pull access denied: ${url.host} answered ${response.status}`, { transient: response.status >= 500 });
+      throw new PullError(`pull access denied: ${url.host} answered ${response.status}`, {
+        transient: response.status >= 500,
+      });
     }
     const reply = parseObject(await transport.read(response, url.host, MAX_REPLY_BYTES));
     const token = reply['token'] || reply['access_token'];
@@ -187,9 +198,13 @@ export class RegistryClient {
     const name = fullName(this.reference) + (endpoint.isMirror ? ` at ${host}` : '');
     if (status === 404) return new PullError(`${name}: not found${reason}`);
     if (status === 401 || status === 403) {
-      return new PullError(`pull access denied for ${name}, repository does not exist or may require authorization${reason}`);
+      return new PullError(
+        `pull access denied for ${name}, repository does not exist or may require authorization${reason}`,
+      );
     }
-    return new PullError(`${name}: the registry answered ${status}${reason}`, { transient: status >= 500 || status === 408 });
+    return new PullError(`${name}: the registry answered ${status}${reason}`, {
+      transient: status >= 500 || status === 408,
+    });
   }
 }
 

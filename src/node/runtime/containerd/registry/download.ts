@@ -79,7 +79,9 @@ export class Downloader {
     const chosen = choose(parseIndex(root), this.platform);
     if (!chosen) {
       const { os, architecture } = this.platform;
-      throw new PullError(`${fullName(reference)}: no matching manifest for ${os}/${architecture} in the manifest list entries`);
+      throw new PullError(
+        `${fullName(reference)}: no matching manifest for ${os}/${architecture} in the manifest list entries`,
+      );
     }
     const text = await registry.manifest(chosen.digest, stored);
     await content.writeDocument(root, { lease, labels: { 'containerd.io/gc.ref.content.m.0': chosen.digest } });
@@ -87,12 +89,17 @@ export class Downloader {
   }
 
   /** Waits for another pull that is fetching the same blob; the write then finds it stored and only adds it to this pull's lease. */
-  private async fetchBlob(registry: RegistryClient, reference: Reference, blob: Descriptor, lease: string): Promise<void> {
+  private async fetchBlob(
+    registry: RegistryClient,
+    reference: Reference,
+    blob: Descriptor,
+    lease: string,
+  ): Promise<void> {
     const key = `${reference.registry} ${blob.digest}`;
     for (let other = this.inFlight.get(key); other; other = this.inFlight.get(key)) await other;
     const writing = this.deps.content.write(registry.blob(blob), { expected: blob.digest, lease });
-    const done = () => this.inFlight.delete(key);
-    this.inFlight.set(key, writing.then(done, done));
+    const release = () => this.inFlight.delete(key);
+    this.inFlight.set(key, writing.then(release, release));
     await writing;
   }
 }

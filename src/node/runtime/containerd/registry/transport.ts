@@ -150,9 +150,11 @@ export class Transport {
   }
 
   private contextOf(tls: TlsFiles): Promise<SecureContext> {
-    const context = this.contexts.get(tls) ?? this.tls.load(tls).catch((error: unknown) => {
- throw new PullError(`cannot load the registry's TLS files: ${(error as Error).message}`);
- });
+    const context =
+      this.contexts.get(tls) ??
+      this.tls.load(tls).catch((error: unknown) => {
+        throw new PullError(`cannot load the registry's TLS files: ${(error as Error).message}`);
+      });
     this.contexts.set(tls, context);
     return context;
   }

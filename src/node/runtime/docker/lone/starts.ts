@@ -157,7 +157,7 @@ export class Start {
     for (;;) {
       if (this.waiting) return this.waiting;
       if (!(await isAlive(pid))) {
-        throw new RuntimeError('ERR_RUN_CONTAINER', 'the container ended before its program could begin');
+        throw new RuntimeError('ERR_RUN_CONTAINER', 'the container exited before its command started');
       }
       await Promise.race([this.arrived.promise, this.clock.sleep(LOOK_MS)]);
     }

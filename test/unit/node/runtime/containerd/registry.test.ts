@@ -21,7 +21,10 @@ describe('a download from a registry', () => {
       const url = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
       const transport = new Transport(clock, { environment: {} }, new TlsContexts({}), new AbortController().signal);
       const tls = { authorities: [], client: undefined, skipVerify: false };
-      const pieces = transport.body(await transport.send({ method: 'GET', url, tls, headers: {}, secrets: {} }), 'host');
+      const pieces = transport.body(
+        await transport.send({ method: 'GET', url, tls, headers: {}, secrets: {} }),
+        'host',
+      );
       const next = async () => String((await pieces.next()).value);
       assert.equal(await next(), 'a');
       for (const text of ['b', 'c', 'd']) {
@@ -43,14 +46,28 @@ describe('a download from a registry', () => {
 describe('the proxy for a registry', () => {
   it('is skipped for loopback and for what NO_PROXY names', () => {
     const NO_PROXY = 'corp.test, .inner.test,*.star.test,port.test:5000,10.0.0.0/8,192.0.2.1,fd00::/8,10.0.0.0/99';
-    const isProxied = (host: string) => proxyFor(new URL(`https://${host}`), { HTTPS_PROXY: 'proxy.test:3128', NO_PROXY }) !== undefined;
-    const direct = ['localhost', '127.0.0.2', 'corp.test', 'a.corp.test', 'a.inner.test', 'a.star.test', 'port.test:5000', '10.1.2.3:5000', '192.0.2.1', '[fd00::1]'];
+    const isProxied = (host: string) =>
+      proxyFor(new URL(`https://${host}`), { HTTPS_PROXY: 'proxy.test:3128', NO_PROXY }) !== undefined;
+    const direct = [
+      'localhost',
+      '127.0.0.2',
+      'corp.test',
+      'a.corp.test',
+      'a.inner.test',
+      'a.star.test',
+      'port.test:5000',
+      '10.1.2.3:5000',
+      '192.0.2.1',
+      '[fd00::1]',
+    ];
     const proxied = ['notcorp.test', 'inner.test', 'port.test', '192.0.2.2', '[2001:db8::1]'];
     assert.deepEqual([...direct, ...proxied].filter(isProxied), proxied);
   });
 
   it('is refused without showing its password when it is not an HTTP proxy', () => {
     const environment = { https_proxy: 'socks5://me:secret@proxy.test' };
-    assert.throws(() => proxyFor(new URL('https://registry.test'), environment), { message: "the agent's HTTPS_PROXY is not an http:// or https:// URL" });
+    assert.throws(() => proxyFor(new URL('https://registry.test'), environment), {
+      message: "the agent's HTTPS_PROXY is not an http:// or https:// URL",
+    });
   });
 });

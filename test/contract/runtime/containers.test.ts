@@ -1,0 +1,150 @@
+/** What a program finds inside its container. It must be the same on Docker and on containerd. */
+import assert from 'node:assert/strict';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { systemClock } from '../../../src/base/clock.js';
+import { silentLogger } from '../../../src/base/log.js';
+import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
+import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
+import { wasOomKilled, memoryCgroupOf } from '../../../src/node/runtime/oom.js';
+import { lowestOomScore, mayRaiseLimits } from '../../../src/node/runtime/oom-score.js';
+import { openFilesLimit } from '../../../src/node/runtime/open-files.js';
+import type { ContainerConfig, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
+import { startContainerd } from '../../../src/testing/containerd-host.js';
+import { busyboxRoot, findOrStartDocker } from '../../../src/testing/docker-host.js';
+import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, shell, tarOf } from './fixtures.js';
+
+const IMAGE = 'volumes:skein';
+/** The attribute of `setcap cap_net_raw=ep`. */
+const NET_RAW = Buffer.from('0100000200200000000000000000000000000000', 'hex').toString();
+
+async function image() {
+  const layer = await tarOf([
+    { name: 'srv', type: 'directory', mode: 0o700, uid: 1000 },
+    { name: 'srv/seed', body: 'from the image' },
+    { name: 'home/linked', type: 'symlink', linkname: '../../../../../../../../../../etc' },
+    { name: 'raw', type: 'directory', mode: 0o755 },
+    {
+      name: 'raw/grep',
+      mode: 0o755,
+      body: await readFile('/bin/busybox'),
+      pax: { 'SCHILY.xattr.security.capability': NET_RAW },
+    },
+  ]);
+  const Volumes = { '/srv': {}, '/new': {}, '/home/linked': {} };
+  return archiveOf(IMAGE, [await buffer(await busyboxRoot()), layer], { Env: ['PATH=/bin'], Volumes });
+}
+
+for (const kind of ['containerd', 'docker'] as const) {
+  describe(`a container on ${kind}`, function () {
+    this.timeout(120_000);
+    let stopHost: (() => Promise<void>) | undefined;
+    let directory: string;
+    let runtime: Runtime;
+    let sandbox: Sandbox;
+    let hardened: string;
+
+    async function run(name: string, change: Partial<ContainerConfig> = {}): Promise<string> {
+      const id = await runtime.createContainer({ ...containerIn(sandbox, IMAGE, name), ...change });
+      await runtime.startContainer(id);
+      return id;
+    }
+
+    before(async function () {
+      const host = kind === 'docker' ? await findOrStartDocker() : await startContainerd();
+      if ('unavailable' in host) {
+        process.stderr.write(`SKIPPED a container on ${kind}: ${host.unavailable}\n`);
+        this.skip();
+      }
+      stopHost = () => host.stop();
+      directory = await mkdtemp(join(tmpdir(), 'skein-inside-'));
+      const deps = { clock: systemClock, log: silentLogger, network: NO_NETWORK };
+      const options = { stateDirectory: directory, scope: `inside-${process.pid}` };
+      runtime =
+        'address' in host
+          ? new ContainerdRuntime(deps, { ...options, address: host.address })
+          : new DockerRuntime(deps, { ...options, dockerHost: host.dockerHost });
+      await runtime.start();
+      await runtime.loadImage(await image());
+      sandbox = await runtime.runSandbox(podOf('inside'));
+      const security = { user: '1000:1000', readOnlyRootfs: true, noNewPrivileges: true };
+      hardened = await run('hardened', { ...security, dropCapabilities: ['ALL'], addCapabilities: ['NET_RAW'] });
+    });
+
+    after(async () => {
+      if (!stopHost) return;
+      await removeAll(runtime);
+      await runtime.removeImage(IMAGE);
+      await runtime.stop();
+      await stopHost();
+      // Fails if something is still mounted.
+      await rm(directory, { recursive: true });
+    });
+
+    it("has the image's volumes, writable and filled from the image alone", async () => {
+      const script =
+        'cat /srv/seed; echo; touch /srv/a && stat -c %u:%a /srv; ls -d /new; ls /home/linked/ | grep -c os-release';
+      assert.equal(await shell(runtime, hardened, script), 'from the image\n1000:700\n/new\n0');
+    });
+
+    it('has the same limit of open files everywhere', async () => {
+      const limit = await openFilesLimit(mayRaiseLimits(await lowestOomScore()));
+      assert.equal(await shell(runtime, hardened, 'ulimit -Sn; ulimit -Hn'), `${limit}\n${limit}`);
+    });
+
+    it('shares 64 MiB of /dev/shm with its pod', async () => {
+      await shell(runtime, await run('other'), 'echo shared >/dev/shm/note');
+      const script = 'cat /dev/shm/note; df -k /dev/shm | awk "NR == 2 { print \\$2 }"';
+      assert.equal(await shell(runtime, hardened, script), 'shared\n65536');
+    });
+
+    it('is OOMKilled when it exceeds its memory limit', async () => {
+      const resources = { ...containerIn(sandbox, IMAGE, '').resources, memoryLimitBytes: 32 << 20 };
+      const script = 'until [ -e /tmp/go ]; do sleep 0.1; done; exec dd if=/dev/zero of=/dev/null bs=200M count=1';
+      const id = await run('greedy', { resources, command: ['sh', '-c', script] });
+      const state = async () => (await runtime.listPod('inside')).containers.find((one) => one.id === id);
+      assert.equal(await wasOomKilled(id, await memoryCgroupOf(id, (await state())?.pid ?? 0)), false);
+      await shell(runtime, id, 'touch /tmp/go').catch(() => undefined);
+      while ((await state())?.state !== 'exited') await systemClock.sleep(50);
+      assert.equal((await state())?.exitCode, 137);
+      // Docker 20.10 loses the event now and then.
+      if (kind === 'containerd') assert.equal((await state())?.reason, 'OOMKilled');
+    });
+
+    if (kind === 'docker') return;
+
+    // Docker has had this since 23.0.
+    it("gets a file's capabilities without being root, and no others", async () => {
+      const id = await run('raw', {
+        user: '1000:1000',
+        noNewPrivileges: true,
+        dropCapabilities: ['ALL'],
+        addCapabilities: ['NET_RAW'],
+        command: ['/raw/grep', 'CapEff', '/proc/self/status'],
+      });
+      let log = '';
+      const options = {
+        follow: true,
+        tailLines: undefined,
+        sinceMs: undefined,
+        timestamps: false,
+        signal: new AbortController().signal,
+      };
+      for await (const { data } of runtime.logs(id, options)) log += Buffer.from(data).toString();
+      assert.equal(log, 'CapEff:\t0000000000002000\n');
+      assert.equal(await shell(runtime, hardened, 'grep CapEff /proc/self/status'), 'CapEff:\t0000000000000000');
+    });
+
+    it("keeps an image's volume that lies in a volume of the pod there", async () => {
+      const hostPath = join(directory, 'home');
+      await mkdir(join(hostPath, 'linked'), { recursive: true });
+      await writeFile(join(hostPath, 'linked/data'), 'kept');
+      const id = await run('claim', {
+        mounts: [{ hostPath, containerPath: '/home', readOnly: false, propagation: 'private' }],
+      });
+      assert.equal(await shell(runtime, id, 'cat /home/linked/data'), 'kept');
+    });
+  });
+}
