@@ -31,6 +31,8 @@ const focus = new RegExp(setting('FOCUS') ?? '');
 const blocks = setting('BLOCK')?.split(',');
 const report = setting('REPORT');
 
+const commit = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { encoding: 'utf8' }).stdout?.trim();
+
 const all = readRows();
 const rows = all.filter(
   ({ id, testname, block }) => (focus.test(id) || focus.test(testname)) && (blocks?.includes(block) ?? true),
@@ -47,10 +49,9 @@ function start(): Promise<Cluster> {
 /** Of whole runs, which take long. */
 function outcomeFile(): OutcomeFile | undefined {
   if (report === undefined) return undefined;
-  const { stdout: commit } = spawnSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' });
   const cluster = ['KUBECONFIG', 'HOSTS', 'FAST'].map((name) => setting(name) ?? '-').join(' ');
   const path = fileURLToPath(new URL('../../dist/conformance.jsonl', import.meta.url));
-  return new OutcomeFile(path, `${commit.trim()} ${cluster}`, setting('RESUME') !== undefined);
+  return new OutcomeFile(path, `${commit} ${cluster}`, setting('RESUME') !== undefined);
 }
 const file = outcomeFile();
 
@@ -63,7 +64,7 @@ describeRows('Kubernetes conformance', {
   ended: (outcomes, { description, runsContainers }) => {
     const results: Results = { rows, outcomes, known: readKnownFailures(), implemented: (id) => ALL[id] !== undefined };
     const isWhole = runsContainers && rows.length === all.length;
-    if (report !== undefined && isWhole) writeReport(report, results, description);
+    if (report !== undefined && isWhole) writeReport(report, results, description, commit);
     process.stdout.write(`\n${formatReport(results)}\n`);
   },
 });

@@ -25,7 +25,9 @@ const LIMIT_MS = 180_000;
 const FAIR_SHARE = 0.8;
 
 const count = wished === undefined ? seedsFor(WANTED, first) : Number(wished);
-const limitMs = wished === undefined ? LIMIT_MS : Infinity;
+/** scripts/test runs this tier beside others, on the CPU time that they leave. */
+const onIdleCpu = process.env['SKEIN_TEST_ON_IDLE_CPU'] !== undefined;
+const limitMs = wished === undefined && !onIdleCpu ? LIMIT_MS : Infinity;
 
 describe('histories of faults', function () {
   this.timeout(Math.max(600_000, count * 1_000));
