@@ -1,4 +1,4 @@
-/** For a tier that runs on idle CPU time, where a test's duration says nothing. The tier's own timeout still applies. */
+/** For runs in which a test's duration says nothing: the simulation on idle CPU time, and long fuzzing. */
 export const mochaHooks = {
   beforeEach() {
     this.currentTest.timeout(0);

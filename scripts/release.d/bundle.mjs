@@ -9,6 +9,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildUi } from '../build-ui.mjs';
+import { bundledPackages, sbomOf } from './sbom.mjs';
 import { withSharedShapes } from './shared-shapes.mjs';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -174,19 +175,14 @@ for (const file of readdirSync(target, { recursive: true }).sort((a, b) => (a < 
 }
 writeFileSync(join(target, 'build'), `${hash.digest('hex').slice(0, 8)}\n`);
 
-/** Everybody's licence goes along. */
-const packages = new Set();
-for (const input of Object.keys({ ...metafile.inputs, ...ofRare.inputs, ...ofDashboard.inputs })) {
-  const [folder] = /^node_modules\/(?:.*\/node_modules\/)?(?:@[^/]+\/)?[^/]+/.exec(input) ?? [];
-  if (folder) packages.add(folder);
-}
-const licences = [...packages]
-  .sort((a, b) => (a < b ? -1 : 1))
-  .map((folder) => {
-    const about = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
-    const file = readdirSync(join(root, folder)).find((name) => /^(licen[cs]e|copying)/i.test(name));
-    const text = file ? readFileSync(join(root, folder, file), 'utf8').trim() : `Licence: ${about.license}`;
-    return `${about.name} ${about.version}\n\n${text}\n`;
-  });
+const packages = bundledPackages([metafile, ofRare, ofDashboard]);
+writeFileSync(join(target, 'sbom.cdx.json'), `${JSON.stringify(sbomOf(root, packages), null, 2)}\n`);
+
+const licences = packages.map((folder) => {
+  const about = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
+  const file = readdirSync(join(root, folder)).find((name) => /^(licen[cs]e|copying)/i.test(name));
+  const text = file ? readFileSync(join(root, folder, file), 'utf8').trim() : `Licence: ${about.license}`;
+  return `${about.name} ${about.version}\n\n${text}\n`;
+});
 mkdirSync(target, { recursive: true });
 writeFileSync(join(target, 'LICENSES.txt'), licences.join(`\n${'-'.repeat(80)}\n\n`));

@@ -8,6 +8,7 @@ import { must } from '../../e2e/harness/command.js';
 import { ROOT } from '../../e2e/harness/lab.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { eventually } from '../../e2e/harness/wait.js';
+import type { Json } from '../../e2e/harness/api.js';
 
 const POD = `
 apiVersion: v1
@@ -37,6 +38,20 @@ describe('the packed program', function () {
   after(async () => {
     await agent?.stop();
     await rm(folder, { recursive: true, force: true });
+  });
+
+  it('has an SBOM of the packages in it, at their locked versions, and of no tool', () => {
+    const read = (path: string): Json => JSON.parse(readFileSync(path, 'utf8'));
+    const { components } = read(join(folder, 'package/bundle/sbom.cdx.json'));
+    const { packages: locked } = read(join(ROOT, 'package-lock.json'));
+    const purls = new Set<string>(components.map(({ purl }: Json) => purl));
+    // Of the main bundle, a lazily loaded file, a native addon and the dashboard.
+    for (const name of ['libp2p', '@automerge/automerge', 'classic-level', 'preact']) {
+      assert(purls.has(`pkg:npm/${name.replace('@', '%40')}@${locked[`node_modules/${name}`].version}`), name);
+    }
+    const names = new Set<string>(components.map(({ name }: Json) => name));
+    // ssh2 is a dependency of dockerode that the bundle leaves out.
+    for (const name of ['mocha', 'esbuild', 'ssh2']) assert(!names.has(name), name);
   });
 
   it('founds a cluster and runs a pod', async () => {
