@@ -22,8 +22,11 @@ export interface YamlDocument {
 /** Gives the value of a number, which also has its `source` text. */
 export type ReadNumber = (value: number, source: string) => unknown;
 
-/** A syntax tree takes several hundred bytes for each token. A line `key: value` is five tokens. */
-export const MAX_YAML_TOKENS = 250_000;
+/**
+ * A syntax tree takes several hundred bytes for each token, so a document may have one token for every so many bytes of the size limit:
+ * 262,144 in a request. A line `key: value` is five tokens.
+ */
+const BYTES_PER_TOKEN = 12;
 const MAX_DUPLICATES = 100;
 /** Aliases may multiply the nodes of a document by this factor, or produce `FREE_ALIAS_NODES` if that is more. */
 const MAX_ALIAS_FACTOR = 100;
@@ -178,10 +181,11 @@ function firstDocument(text: string, lines: LineCounter) {
 
 /** Documents after the first are ignored, as upstream does. Throws a 400. */
 export function readYamlDocument(text: string, limits: YamlLimits, readNumber: ReadNumber): YamlDocument {
-  const exceeded = exceededYamlLimit(text, { depth: limits.maxDepth, tokens: MAX_YAML_TOKENS });
+  const tokens = Math.ceil(limits.maxBytes / BYTES_PER_TOKEN);
+  const exceeded = exceededYamlLimit(text, { depth: limits.maxDepth, tokens });
   if (exceeded === 'depth') throw badRequest(`the request body is nested deeper than ${limits.maxDepth} levels`);
   if (exceeded === 'tokens') {
-    throw badRequest(`the request body has more than ${MAX_YAML_TOKENS} YAML tokens: send it as JSON`);
+    throw badRequest(`the request body has more than ${tokens} YAML tokens: send it as JSON`);
   }
   const lines = new LineCounter();
   const document = firstDocument(text, lines);

@@ -22,7 +22,10 @@ export interface ListenerOptions {
  */
 const RECEIVE_BUFFER_BYTES = 4 * 2 ** 20;
 
-/** Undefined: no reply. Never rejects. */
+/** Replies that may wait for one TCP client, in bytes. */
+const MAX_UNREAD_BYTES = 256 * 1024;
+
+/** Undefined: no reply. A rejection drops the datagram, or closes the TCP connection. */
 export type Respond = (message: Buffer, transport: 'udp' | 'tcp') => Promise<Buffer | undefined>;
 
 export class Listener {
@@ -60,7 +63,10 @@ export class Listener {
       // What goes wrong later concerns single datagrams or connections.
       udp.on('error', () => undefined);
       tcp.on('error', () => undefined);
-      udp.on('message', (message, { address, port }) => void this.answerDatagram(udp, message, { ip: address, port }));
+      udp.on('message', (message, { address, port }) => {
+        // Sending throws for a forged source port 0.
+        this.answerDatagram(udp, message, { ip: address, port }).catch(() => undefined);
+      });
     } catch (error) {
       await this.close();
       throw error;
@@ -105,11 +111,15 @@ export class Listener {
           socket.destroy();
           return;
         }
-        void this.respond(message, 'tcp').then((reply) => {
-          waiting -= 1;
-          if (reply && socket.writable) socket.write(framed(reply));
-          return undefined;
-        });
+        this.respond(message, 'tcp')
+          .then((reply) => {
+            waiting -= 1;
+            // A client that asks without reading would make the replies pile up here.
+            if (socket.writableLength > MAX_UNREAD_BYTES) socket.destroy();
+            else if (reply && socket.writable) socket.write(framed(reply));
+            return undefined;
+          })
+          .catch(() => socket.destroy());
       }
     });
   }

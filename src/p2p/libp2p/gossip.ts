@@ -36,6 +36,7 @@ export class Gossip {
       peers(): readonly PeerId[];
       send(to: PeerId, envelope: Uint8Array): void;
       failed(error: unknown): void;
+      handlerFailed(topic: string, error: unknown): void;
     },
   ) {}
 
@@ -83,7 +84,14 @@ export class Gossip {
   receive(envelope: Uint8Array): void {
     const decoded = decode(envelope);
     if (!decoded || !this.remember(decoded.nonce)) return;
-    for (const handler of this.handlers.get(decoded.topic) ?? []) handler(decoded.from, decoded.message);
+    for (const handler of this.handlers.get(decoded.topic) ?? []) {
+      try {
+        handler(decoded.from, decoded.message);
+      } catch (error) {
+        // Thrown from an event listener of gossipsub, it would end the process.
+        this.direct.handlerFailed(decoded.topic, error);
+      }
+    }
   }
 
   private fillIn(envelope: Uint8Array, reached: ReadonlySet<string>): void {

@@ -119,6 +119,7 @@ export class Libp2pTransport implements Transport {
         peers: () => [...this.links.keys()],
         send: (to, envelope) => void this.send(to, GOSSIP_CHANNEL, envelope),
         failed: (error) => deps.log.debug('gossip was not published', { error: errorText(error) }),
+        handlerFailed: (topic, error) => deps.log.error('a gossip handler failed', { topic, error: errorText(error) }),
       },
     );
     this.channels.set(GOSSIP_CHANNEL, (_from, envelope) => this.gossip.receive(envelope));

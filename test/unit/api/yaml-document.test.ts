@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { stringify } from 'yaml';
 import { parseYamlBody } from '../../../src/api/body.js';
-import { MAX_YAML_TOKENS } from '../../../src/api/yaml-document.js';
 
 const valueOf = (text: string) => parseYamlBody(text).value;
 const lines = (count: number, line: (i: number) => string) => Array.from({ length: count }, (_, i) => line(i)).join('');
@@ -53,7 +52,7 @@ describe('YAML request bodies', () => {
     ['a merge of a scalar', '<<: 1', /map merge requires map/],
     ['a set', '!!set {a, b}', /JSON cannot hold/],
     ['a syntax error, with its position', 'a: 1\nb: c: d\n', /at line 2, column 4/],
-    ['too many tokens', `[${'a,'.repeat(MAX_YAML_TOKENS / 2)}]`, /YAML tokens: send it as JSON/],
+    ['too many tokens', `[${'a,'.repeat(131_072)}]`, /YAML tokens: send it as JSON/],
   ];
   for (const [what, text, message] of refused) {
     it(`refuse ${what}`, () => assert.throws(() => parseYamlBody(text), { code: 400, message }));

@@ -29,12 +29,12 @@ interface MediaType {
 const PLAIN: Representation = { format: 'json', as: 'object', metaVersion: 'v1' };
 
 /** In the order in which wildcards are served. */
-const MEDIA_TYPES: Readonly<Record<string, Format>> = {
-  'application/json': 'json',
-  'application/yaml': 'yaml',
-  [PROTOBUF_MEDIA_TYPE]: 'protobuf',
-};
-const ACCEPTED = Object.keys(MEDIA_TYPES).join(', ');
+const MEDIA_TYPES: ReadonlyMap<string, Format> = new Map([
+  ['application/json', 'json'],
+  ['application/yaml', 'yaml'],
+  [PROTOBUF_MEDIA_TYPE, 'protobuf'],
+]);
+const ACCEPTED = [...MEDIA_TYPES.keys()].join(', ');
 
 /** 0 for a type that is named, more for a range of types. */
 function breadthOf(type: string): number {
@@ -62,7 +62,7 @@ export function parseAccept(header: string | undefined): MediaType[] {
 }
 
 function representationOf({ type, parameters }: MediaType, offer: Offer): Representation | undefined {
-  const format = type === '*/*' || type === 'application/*' ? 'json' : MEDIA_TYPES[type];
+  const format = type === '*/*' || type === 'application/*' ? 'json' : MEDIA_TYPES.get(type);
   if (format === undefined) return undefined;
   const as = parameters.get('as');
   if (as === undefined) return format === 'protobuf' && offer.protobuf === false ? undefined : { ...PLAIN, format };

@@ -67,18 +67,16 @@ export function forwardExchange(request: ApiRequest, response: ApiResponse, forw
         return;
       }
       const headers = withoutHopHeaders(answer);
-      let through: readonly Duplex[];
       try {
-        through = adapt?.(answer, headers) ?? [];
+        const through = adapt?.(answer, headers) ?? [];
         response.writeHead(answer.statusCode ?? 502, headers);
+        response.flushHeaders();
+        // Either side going away ends the other; a cut stream has no better answer than its end.
+        pipeline([answer, ...through, bodyOf(response)], () => resolve());
       } catch (error) {
         answer.destroy();
         reject(new ApiError(502, 'InternalError', `the answer's head cannot be passed on: ${errorText(error)}`));
-        return;
       }
-      response.flushHeaders();
-      // Either side going away ends the other; a cut stream has no better answer than its end.
-      pipeline([answer, ...through, bodyOf(response)], () => resolve());
     };
     const repeatable = isRepeatable(request);
     let current: ClientRequest | undefined;

@@ -117,7 +117,7 @@ export function showBelow(source: PageSource, method: string | undefined) {
     }
     const isPage = /^text\/html *(?:;|$)/i.test(answer.headers['content-type'] ?? '');
     const encoding = answer.headers['content-encoding'] ?? 'identity';
-    const decoder = DECODERS[encoding];
+    const decoder = Object.hasOwn(DECODERS, encoding) ? DECODERS[encoding] : undefined;
     if (!isPage || method === 'HEAD' || (encoding !== 'identity' && !decoder)) return [];
     delete headers['content-length'];
     delete headers['content-encoding'];

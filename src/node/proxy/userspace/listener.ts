@@ -3,6 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Clock, Cancel } from '../../../base/clock.js';
+import { isPort } from '../../../base/ip-address.js';
 import type { EndpointState } from '../model.js';
 
 export interface ListenerDeps {
@@ -26,7 +27,7 @@ export async function listenTcp(address: string, port: number, deps: ListenerDep
   const server: Server = createServer({ allowHalfOpen: true }, (client) => {
     client.on('error', () => undefined);
     const target = deps.pick(client.remoteAddress ?? '');
-    if (!target || !deps.acquire()) {
+    if (!target || !isPort(target.port) || !deps.acquire()) {
       // A reset tells the client at once that nobody answers.
       client.resetAndDestroy();
       return;
@@ -67,7 +68,8 @@ export async function listenUdp(address: string, port: number, deps: ListenerDep
   const server = createSocket('udp4');
   const openFlow = (key: string, from: { address: string; port: number }) => {
     const target = deps.pick(from.address);
-    if (!target || !deps.acquire()) return undefined;
+    // Sending to an invalid port throws, and a source port can be forged.
+    if (!target || !isPort(target.port) || !isPort(from.port) || !deps.acquire()) return undefined;
     const socket = createSocket('udp4');
     let cancel: Cancel = () => undefined;
     const end = () => {

@@ -78,6 +78,8 @@ describe('the proxy to pods and services', () => {
       answer.setHeader('Access-Control-Allow-Origin', '*');
       answer.writeHead(200, { 'Content-Type': 'text/html; charset=utf-8', 'Content-Encoding': 'gzip' });
       answer.end(gzipSync('<a href="/next">ü</a>'));
+    } else if (incoming.url === '/odd') {
+      answer.writeHead(200, { 'Content-Type': 'text/html', 'Content-Encoding': 'constructor' }).end('as it is');
     } else if (incoming.url === '/moved') answer.writeHead(302, { Location: '/there/' }).end();
     else incoming.pipe(answer.writeHead(200, { 'Content-Type': 'text/plain', 'X-Server': name }));
   };
@@ -183,6 +185,10 @@ describe('the proxy to pods and services', () => {
     const moved = await fetch(`${url}/pods/p/proxy/moved`, { redirect: 'manual' });
     assert.equal(moved.headers.get('location'), `${below}/there/`);
     assert.equal(seen.at(-1)?.request.headers['x-forwarded-uri'], `${below}/moved`);
+  });
+
+  it('passes on a page in an unknown encoding unchanged', async () => {
+    assert.equal(await (await fetch(`${url}/pods/p/proxy/odd`)).text(), 'as it is');
   });
 
   it('reaches any ready endpoint of a Service, by TLS when asked for', async () => {
