@@ -1,4 +1,5 @@
 /** Wires the kubelet's HTTP servers and the routes that skein adds to them. */
+import { inNetwork, parseAddress, parseNetwork } from '../base/ip-address.js';
 import { ImageServer } from '../node/images/image-server.js';
 import { STATUS_PATH } from '../node/images/peer-images.js';
 import type { MachineFacts } from '../host/machine-facts.js';
@@ -25,6 +26,13 @@ export interface KubeletServerParts {
   readonly facts: Omit<MachineFacts, 'pressure'>;
   readonly volumeUse: NodeVolumes['use'];
   readonly handlers: readonly ExtraHandler[];
+}
+
+function isPodAddress({ clusterCidr, ipv6 }: NodeSettings, text: string): boolean {
+  const address = parseAddress(text);
+  const networks = [clusterCidr, ipv6.current?.prefix].flatMap((cidr) => parseNetwork(cidr) ?? []);
+  // What cannot be parsed (a link-local address with its zone) gets the least access.
+  return address === undefined || networks.some((network) => inNetwork(address, network));
 }
 
 export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, settings: NodeSettings): KubeletServer {
@@ -59,6 +67,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       port: config.kubeletPort,
       ...(config.readOnlyPort === 0 ? {} : { readOnlyPort: config.readOnlyPort }),
       readOnlyDetails: config.readOnlyDetails,
+      isPodAddress: (address) => isPodAddress(settings, address),
       tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },
       renewals: settings.certificates,
       authorize: kubeletAuthorization(settings.access, nodeName),

@@ -18,6 +18,8 @@ import { type NodeDeps } from './kubelet.js';
 import { NodeDns } from '../node/dns/node-dns.js';
 import type { NodeSettings } from './node-settings.js';
 
+const DEFAULT_READ_ONLY_PORT = 10_255;
+
 export interface NodeNetworkingDeps extends NodeDeps {
   readonly nodes: Informer<Node>;
   /** Ports that the Ingress proxy listens on, for the firewall check. */
@@ -74,6 +76,8 @@ export function createNodeNetworking(
           clusterCidr: settings.clusterCidr,
           stateDir: join(config.dataDir, 'network'),
           hostPorts: [config.apiPort, config.kubeletPort],
+          // Other nodes may have the default even where this one has another port, or none.
+          unmasqueradedPorts: [...new Set([DEFAULT_READ_ONLY_PORT, config.readOnlyPort])].filter((port) => port !== 0),
           openPorts: [config.apiPort, config.p2pPort, config.kubeletPort],
         },
       )

@@ -87,6 +87,17 @@ describe('workloads on three hosts', function () {
     }
   });
 
+  it('shows a pod no other namespace on the read-only port of any node, and machines all of them', async () => {
+    const [pod] = await cluster.readyPods(1, 'default', APP);
+    const count = (list: string) => (JSON.parse(list) as { items: unknown[] }).items.length;
+    for (const { name, address } of cluster.agents) {
+      const url = `http://${address}:10255/pods`;
+      const seen = await cluster.kubectlMust(1, ['exec', pod.metadata.name, '--', 'timeout', '3', 'wget', '-qO-', url]);
+      assert.equal(count(seen), name === pod.spec.nodeName ? 1 : 0, name);
+      assert.equal(count(await curl(1, url)), 1, name);
+    }
+  });
+
   it('gives a headless Service the addresses of its pods', async () => {
     await cluster.applyExample(3, 'headless.yaml');
     const pods = await cluster.readyPods(1, 'default', APP);

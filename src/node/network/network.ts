@@ -51,6 +51,8 @@ export interface NetworkOptions {
   readonly vxlanPort?: number;
   /** See `NetworkSettings`; none unless told. */
   readonly hostPorts?: readonly number[];
+  /** See `NetworkSettings`; none unless told. */
+  readonly unmasqueradedPorts?: readonly number[];
   /** TCP ports at which other machines ask this one: its firewall is looked at for them, and for {@link NetworkDeps.servedPorts}. */
   readonly openPorts?: readonly number[];
   /** MTU of pods in bytes; 0, the default, derives it from the uplink. */
@@ -132,6 +134,7 @@ export class NodeNetwork implements Service {
       vni: options.vni ?? 1,
       vxlanPort: options.vxlanPort ?? 8472,
       hostPorts: options.hostPorts ?? [],
+      unmasqueradedPorts: options.unmasqueradedPorts ?? [],
       mtu: options.mtu ?? 0,
     };
     this.problems = new ProblemReporter(deps);

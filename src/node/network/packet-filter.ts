@@ -18,7 +18,7 @@ interface OwnChain {
   readonly rules: readonly Iptables[];
 }
 
-export type FilterSettings = Pick<NetworkSettings, 'clusterCidr' | 'bridge' | 'hostPorts'>;
+export type FilterSettings = Pick<NetworkSettings, 'clusterCidr' | 'bridge' | 'hostPorts' | 'unmasqueradedPorts'>;
 
 const DNS_PORT = 53;
 
@@ -61,6 +61,10 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
       rules: [
         ipt`-A SKEIN-POSTROUTING -d ${clusterCidr} -m comment --comment "pods reach pods without NAT" -j RETURN`,
         ipt`-A SKEIN-POSTROUTING -d ${isIpv6 ? ipt`ff00::/8` : ipt`224.0.0.0/4`} -m comment --comment "no NAT for multicast" -j RETURN`,
+        ...(settings.unmasqueradedPorts ?? []).map(
+          (port) =>
+            ipt`-A SKEIN-POSTROUTING -s ${podCidr} -p tcp -m tcp --dport ${port} -m comment --comment "pods do not pass for nodes" -j RETURN`,
+        ),
         ipt`-A SKEIN-POSTROUTING -s ${podCidr} -m comment --comment "pods leaving the cluster" -j MASQUERADE --random-fully`,
       ],
     },

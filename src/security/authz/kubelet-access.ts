@@ -1,7 +1,7 @@
 /**
- * Who may use this machine's kubelet port. Peers and administrators may do everything there: an API server reaches the kubelets
- * of others with its machine's certificate. Everybody else (a collector of metrics, say) is judged as upstream's kubelet asks:
- * by what they may do to `nodes/stats`, `nodes/metrics`, `nodes/log`, `nodes/spec` or, for the rest, `nodes/proxy` of this node.
+ * Authorization on this machine's kubelet port. Peers and administrators may do everything: an API server reaches other kubelets with
+ * its peer certificate. Everybody else, holders of other `system:nodes` certificates included, needs the right to the subresource of
+ * this Node that the kubelet server names for the request, as upstream.
  */
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -16,12 +16,7 @@ const VERBS: Readonly<Record<string, string>> = {
   PATCH: 'patch',
   DELETE: 'delete',
 };
-const SUBRESOURCES: Readonly<Record<string, string>> = {
-  stats: 'stats',
-  metrics: 'metrics',
-  logs: 'log',
-  spec: 'spec',
-};
+const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 
 /** True: go on. False: nobody knows the caller. A text: the caller may not. */
 export type KubeletVerdict = boolean | string;
@@ -46,13 +41,22 @@ async function userOf(request: IncomingMessage, authenticator: Authenticator): P
   }
 }
 
+/**
+ * Only a peer's certificate is for both a server and a client: no signer of CertificateSigningRequests issues that combination, and
+ * the TLS layer has verified the client usage.
+ */
+function hasPeerCertificate(request: IncomingMessage, user: UserInfo): boolean {
+  const socket = request.socket as TLSSocket;
+  if (!socket.authorized || !user.groups.includes(NODES_GROUP)) return false;
+  const certificate = socket.getPeerCertificate();
+  return subjectOf(certificate)?.commonName === user.name && certificate.ext_key_usage?.includes(SERVER_AUTH) === true;
+}
+
 export function kubeletAuthorization({ authenticator, authorizer }: KubeletAccess, nodeName: string) {
-  return async (request: IncomingMessage): Promise<KubeletVerdict> => {
+  return async (request: IncomingMessage, subresource: string): Promise<KubeletVerdict> => {
     const user = await userOf(request, authenticator);
     if (!user || user.name === ANONYMOUS_USER) return false;
-    if (user.groups.includes(MASTERS_GROUP) || user.groups.includes(NODES_GROUP)) return true;
-    const [, first = ''] = (request.url ?? '/').split(/[/?]/);
-    const subresource = SUBRESOURCES[first] ?? 'proxy';
+    if (user.groups.includes(MASTERS_GROUP) || hasPeerCertificate(request, user)) return true;
     const verb = VERBS[request.method ?? ''] ?? 'get';
     const about = { group: '', version: 'v1', resource: 'nodes', subresource, namespace: '', name: nodeName };
     if (authorizer.authorize({ user, verb, ...about }).decision === 'allow') return true;

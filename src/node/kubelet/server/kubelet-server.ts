@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { parseRequestTarget } from '../../../base/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -18,7 +19,7 @@ import { servePortForward } from '../streaming/port-forward.js';
 import { attachToContainer } from './attach.js';
 import { sendLogs } from './container-logs.js';
 import { sendNodeView, type NodeViewDeps } from './node-views.js';
-import { isLocal, publicPod } from './public-pods.js';
+import { EVERYTHING, visibilityFor, visiblePods, visibleSummary, type ReadOnlyOptions } from './read-only-view.js';
 import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
 
@@ -38,10 +39,10 @@ export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root
   readonly machineSpec?: () => Promise<object>;
 }
 
-/** Answers a request it knows; false leaves it to others. */
+/** Answers a request it knows; false leaves it to others. Callers are authorized for `nodes/proxy`, and `request.url` is normalized. */
 export type ExtraHandler = (request: IncomingMessage, response: ServerResponse) => boolean;
 
-export interface KubeletServerOptions {
+export interface KubeletServerOptions extends ReadOnlyOptions {
   readonly host: string;
   /** 10250; 0 for any. */
   readonly port: number;
@@ -49,17 +50,39 @@ export interface KubeletServerOptions {
   readonly tls: Pick<ServerOptions, 'key' | 'cert' | 'ca' | 'requestCert' | 'rejectUnauthorized' | 'SNICallback'>;
   /** Tells of certificates that take the place of `tls`. */
   readonly renewals?: TlsRenewals;
-  /** Says whether the caller may do this: false for a stranger (401), a text for somebody who may not (403). */
-  readonly authorize: (request: IncomingMessage) => boolean | string | Promise<boolean | string>;
+  /** Whether the caller may use this subresource of the Node: false when unauthenticated (401), a text when forbidden (403). */
+  readonly authorize: (request: IncomingMessage, subresource: string) => boolean | string | Promise<boolean | string>;
   /** Absent for none; 10255; 0 for any. */
   readonly readOnlyPort?: number;
-  /** Show whole pods on it to other machines too. */
-  readonly readOnlyDetails?: boolean;
   readonly extra?: readonly ExtraHandler[];
 }
 
 /** Of one request, as upstream: the command of an exec is in its path. */
 const MAX_HEADER_BYTES = 1024 * 1024;
+
+/** By the first segment of a path. All other paths, and all upgrades, need `nodes/proxy`. */
+const SUBRESOURCES: ReadonlyMap<string, string> = new Map([
+  ['stats', 'stats'],
+  ['metrics', 'metrics'],
+  ['logs', 'log'],
+  ['spec', 'spec'],
+]);
+const PROXY = 'proxy';
+const subresourceOf = ({ pathname }: URL) => SUBRESOURCES.get(pathname.split('/', 2)[1] ?? '') ?? PROXY;
+
+/** Undefined for a malformed target. Rewrites `request.url`, so that no handler can read it differently than authorization did. */
+function normalizedUrl(request: IncomingMessage): URL | undefined {
+  const url = parseRequestTarget(request.url);
+  // A handler that parses the URL again would take `//` for the beginning of a host.
+  if (!url || url.pathname.startsWith('//')) return undefined;
+  try {
+    if (decodeURIComponent(url.pathname).includes('\0')) return undefined;
+  } catch {
+    return undefined;
+  }
+  request.url = url.pathname + url.search;
+  return url;
+}
 
 export class KubeletServer implements Service {
   readonly name = 'kubelet/server';
@@ -87,7 +110,7 @@ export class KubeletServer implements Service {
     this.stopRenewals = this.options.renewals?.onRenewal((next) => secure.setSecureContext(next)) ?? this.stopRenewals;
     secure.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       socket.on('error', () => socket.destroy());
-      void this.upgrade(request, socket, head);
+      this.upgrade(request, socket, head).catch(() => socket.destroy());
     });
     try {
       await this.listen(secure, port, host);
@@ -115,11 +138,9 @@ export class KubeletServer implements Service {
     server.on('connection', track);
     server.on('secureConnection', track);
     return new Promise((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(port, host, () => {
-        server.off('error', reject);
-        resolve();
-      });
+      // Stays for good: a failed accept (no file descriptors, say) concerns one connection only.
+      server.on('error', reject);
+      server.listen(port, host, resolve);
     });
   }
 
@@ -136,7 +157,7 @@ export class KubeletServer implements Service {
   /** For whoever may do what he asks for: strangers' traces cost nothing. Ends with the answer. */
   private spanOf({ method, url = '/', headers: { traceparent } }: IncomingMessage, answer: Writable): Span | undefined {
     if (typeof traceparent !== 'string') return undefined;
-    const { pathname } = new URL(url, 'http://kubelet');
+    const [pathname = ''] = url.split('?', 1);
     const attributes = { 'url.path': pathname, 'k8s.node.name': this.deps.nodeName };
     const name = `${method} /${pathname.split('/')[1]}`;
     const span = this.deps.tracer?.begin(name, { traceparent, trusted: true, kind: 'server', attributes });
@@ -145,29 +166,27 @@ export class KubeletServer implements Service {
   }
 
   private async answer(request: IncomingMessage, response: ServerResponse, secure: boolean): Promise<void> {
-    const url = new URL(request.url ?? '/', 'http://kubelet');
+    const url = normalizedUrl(request);
+    if (!url) return text(response, 400, 'malformed path\n');
     if (url.pathname === '/healthz') return text(response, 200, 'ok');
-    const allowed = !secure || (await this.options.authorize(request));
+    const allowed = !secure || (await this.options.authorize(request, subresourceOf(url)));
     if (allowed !== true) {
       return allowed === false ? text(response, 401, 'Unauthorized') : text(response, 403, allowed);
     }
-    return within(this.spanOf(request, response), () => this.show(url, request, response, secure));
+    return within(secure ? this.spanOf(request, response) : undefined, () => this.show(url, request, response, secure));
   }
 
   private async show(url: URL, request: IncomingMessage, response: ServerResponse, secure: boolean): Promise<void> {
     const { pods } = this.deps;
+    const visibility = secure ? EVERYTHING : visibilityFor(request.socket, pods.list(), this.options);
     if (url.pathname === '/pods' || url.pathname === '/pods/') {
-      const whole = secure || this.options.readOnlyDetails === true || isLocal(request.socket);
-      const items = whole ? pods.list() : pods.list().map(publicPod);
+      const items = visiblePods(pods.list(), visibility);
       return json(response, { kind: 'PodList', apiVersion: 'v1', metadata: {}, items });
     }
     if (url.pathname === '/stats/summary') {
-      return json(
-        response,
-        await (this.summary ??= new StatsSummary(this.deps)).read(
-          url.searchParams.get('only_cpu_and_memory') === 'true',
-        ),
-      );
+      this.summary ??= new StatsSummary(this.deps);
+      const summary = await this.summary.read(url.searchParams.get('only_cpu_and_memory') === 'true');
+      return json(response, visibleSummary(summary, visibility));
     }
     if (url.pathname === '/spec' || url.pathname === '/spec/')
       return json(response, (await this.deps.machineSpec?.()) ?? {});
@@ -181,23 +200,25 @@ export class KubeletServer implements Service {
       if (!found) return text(response, 404, `pod "${pod}" does not exist\n`);
       return sendLogs(found, container, url.searchParams, response, this.deps);
     }
-    if (this.options.extra?.some((handler) => secure && handler(request, response))) return undefined;
+    const mayUseExtras = secure && subresourceOf(url) === PROXY;
+    if (mayUseExtras && this.options.extra?.some((handler) => handler(request, response))) return undefined;
     return text(response, 404, '404 page not found\n');
   }
 
   private async upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     try {
-      const allowed = await this.options.authorize(request);
+      const url = normalizedUrl(request);
+      if (!url) return refuse(socket, '400 Bad Request', 'malformed path');
+      const allowed = await this.options.authorize(request, PROXY);
       if (allowed === false) return refuse(socket, '401 Unauthorized', 'Unauthorized');
       if (allowed !== true) return refuse(socket, '403 Forbidden', allowed);
-      return within(this.spanOf(request, socket), () => this.connect(request, socket, head));
+      return within(this.spanOf(request, socket), () => this.connect(url, request, socket, head));
     } catch (error) {
       return refuse(socket, '500 Internal Server Error', errorText(error));
     }
   }
 
-  private connect(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    const url = new URL(request.url ?? '/', 'http://kubelet');
+  private connect(url: URL, request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const [kind, namespace = '', name = '', third = '', fourth] = url.pathname
       .split('/')
       .slice(1)
@@ -266,6 +287,8 @@ function json(response: ServerResponse, body: unknown): void {
 
 function refuse(socket: Duplex, status: string, why: string): void {
   const body = Buffer.from(why);
+  // A client that never closes its side must not keep the socket.
+  socket.once('finish', () => socket.destroy());
   socket.end(
     `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length: ${body.length}\r\n\r\n${why}`,
   );
