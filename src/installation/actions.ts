@@ -17,6 +17,9 @@ export type Action =
       readonly unless?: RegExp;
     };
 
+/** For a step that names no timeout. On a very slow machine even `systemctl daemon-reload` takes a minute. */
+export const STEP_TIMEOUT_MS = 300_000;
+
 /** For people: what a step does. */
 export function describeAction(action: Action): string {
   if (action.do === 'run') return action.argv.join(' ');
@@ -44,8 +47,8 @@ export async function applyAction(command: Command, action: Action): Promise<voi
       return;
     case 'run': {
       const [program, ...args] = action.argv;
-      const { input, timeoutMs } = action;
-      const options = { ...(input === undefined ? {} : { input }), ...(timeoutMs === undefined ? {} : { timeoutMs }) };
+      const { input, timeoutMs = STEP_TIMEOUT_MS } = action;
+      const options = { ...(input === undefined ? {} : { input }), timeoutMs };
       const result = await command.run(program, args, options);
       if (result.code === 0 || action.unless?.test(result.stderr)) return;
       throw new CommandError(program, args, result);

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import type { Command } from '../host/command.js';
-import { applyAction, type Action } from './actions.js';
+import { applyAction, STEP_TIMEOUT_MS, type Action } from './actions.js';
 import {
   ORIGINAL_STATE,
   BUILDS,
@@ -69,7 +69,7 @@ export async function install(
   const build = await placeBuild(root, node);
   for (const action of planInstallation({ ...rest, build })) await applyAction(command, action);
   // Only a running networkd has to read it.
-  await command.run('systemctl', ['try-reload-or-restart', 'systemd-networkd.service']);
+  await command.run('systemctl', ['try-reload-or-restart', 'systemd-networkd.service'], { timeoutMs: STEP_TIMEOUT_MS });
 }
 
 /** Restarts the service and waits until the agent is ready, or systemd gives up on it. Throws with the agent's last error. */
