@@ -89,6 +89,12 @@ describe('a cluster of replicas', function () {
     assert.ok(Math.max(...times) <= 500, String(times));
   });
 
+  it('is led by its only peer even if each write to the disk takes longer than an election', async () => {
+    const scenario = await Scenario.of(1, 1, { disk: { writeMs: 1_000 } });
+    await scenario.create(scenario.peer(0), 'x');
+    assert.equal(scenario.leader.replica.view?.epoch.n, 1);
+  });
+
   it('takes the next write at most 2 s after the cable of the sequencer was cut', async () => {
     const times: number[] = [];
     for (const seed of seeds) {

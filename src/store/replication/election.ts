@@ -69,13 +69,24 @@ export class Election {
     electionState.enter('candidate');
     const epoch = nextEpoch(context.self, electionState.promised, electionState.highestSeen);
     const asked = context.alive().filter((peer) => peer !== context.self);
-    const cancel = context.clock.timer(context.options.gatherMs, () => this.conclude(candidacy));
-    const candidacy = new Candidacy(epoch, component, asked, cancel);
+    const gather = () =>
+      context.clock.timer(context.options.gatherMs, () => {
+        // Giving up for a slow disk only helps if another peer can lead. A new candidacy would have to write again.
+        if (candidacy.ready || this.hasRival()) this.conclude(candidacy);
+        else cancel = gather();
+      });
+    let cancel = gather();
+    const candidacy = new Candidacy(epoch, component, asked, () => cancel());
     this.candidacy = candidacy;
     electionState.promise(epoch).then(
       () => {
         if (this.candidacy !== candidacy) return;
         candidacy.ready = true;
+        if (!this.hasRival()) {
+          // A witness gets the full time to answer, however long the disk took.
+          cancel();
+          cancel = gather();
+        }
         for (const peer of asked) electionState.prepare(peer, epoch, component);
         this.check();
       },
@@ -139,6 +150,12 @@ export class Election {
     this.candidacy.refused(from, { why, leader: state.leader });
     this.check();
     return true;
+  }
+
+  /** Whether another living peer could become the sequencer. */
+  private hasRival(): boolean {
+    const { context } = this;
+    return context.alive().some((peer) => peer !== context.self && !context.isWitness(peer));
   }
 
   private follow(leader: string, epoch: Epoch): void {
