@@ -1,5 +1,5 @@
 /**
- * Runs the agent in a worker thread and watches it from the main thread (ADR 35). When work on one item spins or
+ * Runs the agent in a worker thread and watches it from the main thread (ADR 40). When work on one item spins or
  * allocates without bound, the item is quarantined and the thread is terminated and started again. To the rest of the
  * agent and to the other peers this looks like a crash and a restart; the process, its id and its containers stay.
  */

@@ -2,12 +2,14 @@
 import { QUARANTINE_RECHECK_MS, type Supervisor, type WorkItem } from './supervisor.js';
 import type { WorkQueue } from './work-queue.js';
 
+type AfterFailure = 'retry' | 'drop';
+
 export interface QueueWork {
   /** What the key stands for now. */
   describe(key: string): WorkItem;
   process(key: string): Promise<void>;
-  /** Hears of a failure, and says whether to try again with back-off. */
-  failed(key: string, error: unknown): 'retry' | 'drop';
+  /** Hears of a failure, and says whether to try again with back-off. Must not throw. */
+  failed(key: string, error: unknown): AfterFailure | Promise<AfterFailure>;
   /** Runs in place of `process` while the key is quarantined. */
   skipped?(key: string): Promise<void>;
 }
@@ -26,7 +28,7 @@ export async function runQueueWorker(queue: WorkQueue, supervisor: Supervisor, w
       }
       queue.forget(key);
     } catch (error) {
-      if (work.failed(key, error) === 'retry') queue.addRateLimited(key);
+      if ((await work.failed(key, error)) === 'retry') queue.addRateLimited(key);
       else queue.forget(key);
     } finally {
       queue.done(key);

@@ -96,6 +96,7 @@ const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
 };
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
+const FAILURES_BEFORE_REMOVAL = 3;
 
 export class Kubelet implements Service {
   readonly name = 'kubelet';
@@ -108,7 +109,7 @@ export class Kubelet implements Service {
   private readonly states = new Map<string, PodState>();
   private readonly metrics: KubeletMetrics;
   private readonly refreshedMs = new Map<string, number>();
-  /** Quarantined pods that this node is done with; only finalizers keep them. */
+  /** Pods that were removed without a sync; only finalizers keep them. */
   private readonly released = new WeakSet<PodState>();
   private readonly cancels: Cancel[] = [];
   private loops: Promise<void>[] = [];
@@ -287,16 +288,25 @@ export class Kubelet implements Service {
         return { component: 'kubelet', key: uid, subject: state && { resource: PODS, object: state.pod } };
       },
       process: (uid) => this.syncMeasured(uid),
-      skipped: (uid) => this.removeQuarantined(uid),
-      failed: (uid, error) => {
-        this.deps.log.warn('pod not synced, trying again', { uid, error: errorText(error) });
+      skipped: (uid) => this.removeIgnoringSpec(uid),
+      failed: async (uid, error) => {
+        const warn = (why: unknown) => this.deps.log.warn('pod not synced, trying again', { uid, error: errorText(why) });
+        warn(error);
+        if (this.isStuckTerminating(uid)) await this.removeIgnoringSpec(uid).catch(warn);
         return 'retry';
       },
     });
   }
 
-  /** A quarantined pod can still be deleted: it is removed like an orphan, without a look at its spec. */
-  private async removeQuarantined(uid: string): Promise<void> {
+  /** Its grace period is over, and its syncs keep failing. */
+  private isStuckTerminating(uid: string): boolean {
+    const state = this.states.get(uid);
+    if (!state || this.stopped || this.queue.failuresOf(uid) < FAILURES_BEFORE_REMOVAL) return false;
+    return state.removed || Date.parse(state.pod.metadata.deletionTimestamp ?? '') <= this.deps.clock.nowMs();
+  }
+
+  /** A pod that cannot be synced can still be deleted: it is removed like an orphan. Does nothing to other pods. */
+  private async removeIgnoringSpec(uid: string): Promise<void> {
     const state = this.states.get(uid);
     if (!state) return;
     const isDue = state.pod.metadata.deletionTimestamp !== undefined && !this.released.has(state);

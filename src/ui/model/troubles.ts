@@ -40,7 +40,11 @@ const subject = (kind: string, { metadata }: { readonly metadata: Pod['metadata'
 
 export function troubles(seen: Seen, nowMs: number): Trouble[] {
   const events = byUid(seen.warnings);
-  const ofPods = podTroubles(seen.pods, events, nowMs);
+  const quarantines = seen.warnings.filter(({ reason }) => reason === 'Quarantined');
+  // A quarantine explains whatever else is wrong with its object.
+  const skipped = new Set(quarantines.map(({ involvedObject }) => involvedObject.uid));
+  const pods = seen.pods.filter(({ metadata }) => !skipped.has(metadata.uid));
+  const ofPods = [...quarantines.map(quarantineTrouble), ...podTroubles(pods, events, nowMs)];
   const known = new Set(ofPods.map(({ about }) => `${about.kind}/${about.namespace}/${about.name}`));
   const others = [
     ...seen.nodes.flatMap((node) => about(subject('Node', node), nodeTrouble(node))),
@@ -71,6 +75,21 @@ function podTroubles(pods: readonly Pod[], events: ReadonlyMap<string, readonly 
     else found.set(key, { ...finding, about: owner, pods: [pod.metadata.name ?? ''] });
   }
   return [...found.values()];
+}
+
+/** The agents keep this Event for as long as the quarantine lasts. */
+function quarantineTrouble({ involvedObject, message, firstTimestamp }: Event): Trouble {
+  const { kind = '', namespace = '', name = '' } = involvedObject;
+  return {
+    about: { kind, namespace, name },
+    pods: [],
+    what: 'is quarantined',
+    why: 'Work on it used CPU or memory without bound and had to be stopped. All peers now skip it.',
+    wayOut: 'Change or delete it. This is a bug in skein: please report it with the object.',
+    said: message,
+    sinceMs: timeOf(firstTimestamp),
+    tone: 'bad',
+  };
 }
 
 const PRESSURES: Readonly<Record<string, readonly [what: string, wayOut: string]>> = {

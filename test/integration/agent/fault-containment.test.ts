@@ -168,9 +168,6 @@ async function survive(cluster: Cluster, fault: string, outageLimitMs: number): 
     await eventually('the replicas', WAIT_MS, async () => !before || (await api.list(pods(namespace))).length === 4);
   }
   await api.call('DELETE', `${deployments(namespace)}/bad`);
-  // Work that always throws is retried, not skipped, so such a pod needs `kubectl delete --force`.
-  if (fault === 'kubelet:throw')
-    await api.call('DELETE', `${pods(namespace)}?labelSelector=app%3Dbad&gracePeriodSeconds=0`);
   await eventually('its pods to go', WAIT_MS, async () => (await api.list(pods(namespace))).length === 1);
   assert.equal((await cluster.restarts()) - restarts, isException ? 0 : 1);
   assert.ok(cluster.agents.every(({ running }) => running));

@@ -125,6 +125,16 @@ describe('what is wrong in a cluster', () => {
     );
   });
 
+  it('shows a card for a quarantined object of any kind', () => {
+    const involvedObject = { kind: 'CronJob', namespace: 'team', name: 'report', uid: 'u' };
+    const event = { metadata: {}, involvedObject, reason: 'Quarantined', message: 'cronjob allocated 256 MiB' };
+    const found = troubles({ ...none, warnings: [event, { ...event, reason: 'Other' }] }, NOW);
+    assert.deepEqual(
+      found.map(({ about, what, said }) => [about.kind, about.name, what, said]),
+      [['CronJob', 'report', 'is quarantined', 'cronjob allocated 256 MiB']],
+    );
+  });
+
   it('sees a Service that selects nothing', () => {
     const service = {
       metadata: { name: 'shop', namespace: 'team', creationTimestamp: ago(90) },
