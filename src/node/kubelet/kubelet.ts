@@ -290,10 +290,11 @@ export class Kubelet implements Service {
       process: (uid) => this.syncMeasured(uid),
       skipped: (uid) => this.removeIgnoringSpec(uid),
       failed: async (uid, error) => {
-        const warn = (why: unknown) => this.deps.log.warn('pod not synced, trying again', { uid, error: errorText(why) });
+        const warn = (why: unknown) =>
+          this.deps.log.warn('pod not synced, trying again', { uid, error: errorText(why) });
         warn(error);
         if (this.isStuckTerminating(uid)) await this.removeIgnoringSpec(uid).catch(warn);
-        return 'retry';
+        return 'retry' as const;
       },
     });
   }

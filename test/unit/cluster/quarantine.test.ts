@@ -9,20 +9,32 @@ import { Informer } from '../../../src/client/informer.js';
 import { unsupervised, type WorkItem } from '../../../src/client/supervisor.js';
 import { IncidentReporter } from '../../../src/cluster/quarantine/incident-reporter.js';
 import { Quarantine } from '../../../src/cluster/quarantine/quarantine.js';
-import { decodeItem, encodeItem, fromConfigMap, toConfigMap, type QuarantineRecord } from '../../../src/cluster/quarantine/record.js';
+import {
+  decodeItem,
+  encodeItem,
+  fromConfigMap,
+  toConfigMap,
+  type QuarantineRecord,
+} from '../../../src/cluster/quarantine/record.js';
 import { fingerprintOf, QuarantineRules } from '../../../src/cluster/quarantine/rules.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 
 const MINUTE = 60_000;
-const OWNER = { ownerReferences: [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'r', uid: 'r', controller: true }] };
+const OWNER = {
+  ownerReferences: [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'r', uid: 'r', controller: true }],
+};
 
 const pod = (name: string, metadata: object = {}, rest: object = {}): Pod => ({
   metadata: { namespace: 'shop', name, uid: name, ...metadata },
   spec: { containers: [{ name: 'main', image: 'web:1' }] },
   ...rest,
 });
-const item = (object: KubeObject, component = 'kubelet'): WorkItem => ({ component, key: 'key', subject: { resource: PODS, object } });
+const item = (object: KubeObject, component = 'kubelet'): WorkItem => ({
+  component,
+  key: 'key',
+  subject: { resource: PODS, object },
+});
 
 let serial = 0;
 const recordOf = (work: WorkItem, change: Partial<QuarantineRecord> = {}): QuarantineRecord => ({
@@ -36,13 +48,19 @@ const recordOf = (work: WorkItem, change: Partial<QuarantineRecord> = {}): Quara
   sinceMs: 0,
   ...change,
 });
-const skips = (records: QuarantineRecord[], work: WorkItem, nowMs = 0) => new QuarantineRules(records, nowMs).skips(work, nowMs);
+const skips = (records: QuarantineRecord[], work: WorkItem, nowMs = 0) =>
+  new QuarantineRules(records, nowMs).skips(work, nowMs);
 
 describe('quarantine rules', () => {
   it('skip the object in the component that failed until a user changes it', () => {
     const records = [recordOf(item(pod('a')))];
     assert.ok(skips(records, item(pod('a')), 1e12));
-    assert.ok(skips(records, item(pod('a', { resourceVersion: '9', deletionTimestamp: 'now' }, { status: { phase: 'Failed' } }))));
+    assert.ok(
+      skips(
+        records,
+        item(pod('a', { resourceVersion: '9', deletionTimestamp: 'now' }, { status: { phase: 'Failed' } })),
+      ),
+    );
     assert.ok(!skips(records, item(pod('a', { annotations: { retry: '1' } }))));
     assert.ok(!skips(records, item(pod('a', { uid: 'recreated' }))));
     assert.ok(!skips(records, item(pod('a'), 'scheduler')));
@@ -60,8 +78,14 @@ describe('quarantine rules', () => {
     const records = ['1', '2', '3', '4'].map((n) => recordOf(item(pod('a', { labels: { n } })), { state: 'changed' }));
     const fresh = item(pod('new'));
     assert.ok(!skips(records.slice(0, 2), fresh));
-    assert.deepEqual([9, 10].map((minutes) => skips(records.slice(0, 3), fresh, minutes * MINUTE)), [true, false]);
-    assert.deepEqual([19, 20].map((minutes) => skips(records, fresh, minutes * MINUTE)), [true, false]);
+    assert.deepEqual(
+      [9, 10].map((minutes) => skips(records.slice(0, 3), fresh, minutes * MINUTE)),
+      [true, false],
+    );
+    assert.deepEqual(
+      [19, 20].map((minutes) => skips(records, fresh, minutes * MINUTE)),
+      [true, false],
+    );
     assert.ok(!skips(records, item(pod('new', { namespace: 'other' }))));
     assert.ok(!skips(records, item(pod('new'), 'scheduler')));
   });
@@ -73,9 +97,15 @@ describe('quarantine rules', () => {
 
   it('pause work without an object, and honor a suspicion for a minute', () => {
     const all = { component: 'proxy', key: 'all', subject: undefined };
-    assert.deepEqual([9, 10].map((minutes) => skips([recordOf(all)], all, minutes * MINUTE)), [true, false]);
+    assert.deepEqual(
+      [9, 10].map((minutes) => skips([recordOf(all)], all, minutes * MINUTE)),
+      [true, false],
+    );
     const suspected = [recordOf(item(pod('a')), { state: 'suspected' })];
-    assert.deepEqual([0, MINUTE].map((nowMs) => skips(suspected, item(pod('a')), nowMs)), [true, false]);
+    assert.deepEqual(
+      [0, MINUTE].map((nowMs) => skips(suspected, item(pod('a')), nowMs)),
+      [true, false],
+    );
   });
 
   it('read a record back from its ConfigMap, and ignore a malformed one', () => {
@@ -128,7 +158,10 @@ describe('the quarantine of a peer', () => {
 
   it("withholds the object from an informer's handlers, and delivers it as new when it is released", async () => {
     const isQuarantined = (work: WorkItem) => quarantine.skips({ ...work, component: 'kubelet' });
-    const pods = new Informer<Pod>({ client, clock, log: silentLogger, supervisor: { ...unsupervised, isQuarantined } }, PODS);
+    const pods = new Informer<Pod>(
+      { client, clock, log: silentLogger, supervisor: { ...unsupervised, isQuarantined } },
+      PODS,
+    );
     const heard: unknown[] = [];
     pods.addHandler({ onUpsert: ({ metadata }, previous) => heard.push([metadata.name, previous]) });
     await pods.start();

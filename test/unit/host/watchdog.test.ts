@@ -27,7 +27,10 @@ describe("the watchdog's judge", () => {
 
   it('suspects a spinning run before heartbeats are missed, and stops it after its CPU limit', () => {
     assert.equal(watch(0.3, (ms) => ({ cpuMs: ms })).type, 'suspect');
-    assert.deepEqual(watch(60, (ms) => ({ cpuMs: ms })), { type: 'stop', cause: 'cpu', atMs: 4_500 });
+    assert.deepEqual(
+      watch(60, (ms) => ({ cpuMs: ms })),
+      { type: 'stop', cause: 'cpu', atMs: 4_500 },
+    );
   });
 
   it('does not stop a run that waits for the CPU or the disk', () => {
@@ -61,7 +64,10 @@ describe("the watchdog's judge", () => {
   });
 
   it('stops a run that takes half of the heap limit, at once or across turns of the event loop', () => {
-    assert.deepEqual(watch(9, (ms) => ({ rssBytes: (ms * MIB) / 2 })), { type: 'stop', cause: 'memory', atMs: 600 });
+    assert.deepEqual(
+      watch(9, (ms) => ({ rssBytes: (ms * MIB) / 2 })),
+      { type: 'stop', cause: 'memory', atMs: 600 },
+    );
     const leak = (ms: number) => ({ beats: ms, inside: false, largest: { ...RUN, retainedBytes: (ms * MIB) / 100 } });
     assert.deepEqual(watch(60, leak), { type: 'stop', cause: 'memory', atMs: 25_600 });
   });
@@ -125,7 +131,10 @@ describe('the work tracker', () => {
   it('frees the slot of a run that throws, and runs work that it cannot show', async () => {
     for (let i = 0; i <= SLOTS; i++) await assert.rejects(tracker.run('a', () => Promise.reject(new Error('no'))));
     assert.equal(tracker.runSync('b', current), 'b');
-    assert.deepEqual(tracker.runSync('x'.repeat(5_000), () => [current()]), [undefined]);
+    assert.deepEqual(
+      tracker.runSync('x'.repeat(5_000), () => [current()]),
+      [undefined],
+    );
   });
 
   it("reads the thread's CPU time", () => {
