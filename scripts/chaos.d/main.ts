@@ -54,7 +54,7 @@ const seed = Number(values.seed ?? Date.now() % 1_000_000);
 const hosts = Number(values.hosts);
 const kinds = values.faults?.split(',');
 const lasts = values.lasts?.split('-').map(parseDuration);
-if (forMs === undefined) stopWith(`chaos: --for is no duration such as 10m: ${values.for}\n`, 2);
+if (forMs === undefined) stopWith(`chaos: --for is not a duration such as 10m: ${values.for}\n`, 2);
 if (!Number.isInteger(seed)) stopWith('chaos: --seed must be a whole number\n', 2);
 if (!(hosts >= 2 && hosts <= 9)) stopWith('chaos: --hosts must be 2 to 9\n', 2);
 const unknown = kinds?.filter((kind) => !FAULT_KINDS.includes(kind as FaultKind)) ?? [];

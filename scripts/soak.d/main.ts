@@ -21,7 +21,7 @@ const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_6
 
 function durationMs(text: string): number {
   const [, number, unit] = /^(\d+)([smh])$/.exec(text) ?? [];
-  if (number === undefined || unit === undefined) throw new Error(`${text} is no duration such as 90s, 30m or 12h`);
+  if (number === undefined || unit === undefined) throw new Error(`${text} is not a duration such as 90s, 30m or 12h`);
   return Number(number) * (UNITS_MS[unit] ?? 0);
 }
 

@@ -50,7 +50,7 @@ export function startChaos(deps: ChaosDeps, body: Uint8Array): ChaosAnswer & { r
     throw new ApiError(
       403,
       'Forbidden',
-      'this peer takes no part in chaos: start its agent with --chaos (SKEIN_CHAOS)',
+      'this peer does not accept faults: start its agent with --chaos (SKEIN_CHAOS)',
     );
   }
   const { action, seconds, evenLast } = decode(body);

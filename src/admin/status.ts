@@ -28,8 +28,8 @@ export function describeStatus(
   const majority = majorityState(replica.registry, view?.voters ?? []);
   const warnings = [
     ...otherWarnings,
-    ...(view ? [] : ['no sequencer is in reach: reads may be old, writes wait']),
-    ...(view && !majority.held ? [`${withoutMajority(majority)}: Leases and StatefulSets stay as they are`] : []),
+    ...(view ? [] : ['no sequencer is reachable: reads may be stale, writes wait']),
+    ...(view && !majority.held ? [`${withoutMajority(majority)}: Leases and StatefulSets are read-only`] : []),
     ...transport.refusals().map(refusalText),
     ...displacedText(replica.registry),
     ...heard.filter((member) => attributesOf(member).safeMode).map(safeModeText),
@@ -70,10 +70,10 @@ const safeModeText = ({ name }: Member) => `peer ${name} is in safe mode: it run
 
 function missingText(member: Member, answers: boolean): string {
   const { name } = member;
-  if (attributesOf(member).witness) return `witness ${name} is not in reach: it does not count for a majority now`;
+  if (attributesOf(member).witness) return `witness ${name} is unreachable: it does not count for a majority now`;
   return answers
-    ? `peer ${name} is silent, but its machine answers: its pods stay there for now`
-    : `peer ${name} is not in reach: if it lives, it may take writes of its own (a split)`;
+    ? `peer ${name} is unresponsive, but its machine answers: its pods stay there for now`
+    : `peer ${name} is unreachable: if it is running, it may be accepting writes (a network partition)`;
 }
 
 function refusalText({ peer, name, address, reason, by }: Refusal): string {

@@ -66,7 +66,7 @@ export async function runAgent(
   surviveUncaughtErrors(base);
   if (config.safeMode) log.warn('safe mode: only the store and the API are started');
   const unraised = runsPods(config) ? raisePriority(config.niceness) : undefined;
-  if (unraised !== undefined) log.debug('runs at ordinary priority', { error: errorText(unraised) });
+  if (unraised !== undefined) log.debug('cannot raise the CPU priority', { error: errorText(unraised) });
   const kernelEvents = new KernelEvents(base, ADDRESSES_AND_ROUTES);
   const address = await MachineAddress.find({ ...base, events: kernelEvents }, config);
   const resolver = new MachineResolver(systemClock);

@@ -126,7 +126,7 @@ export function createApi(
           ...pipeline.server,
           ...(audit ? { audit: audit.log } : {}),
           health: [
-            { name: 'store', live: false, check: () => (replica.view ? undefined : 'no sequencer is in reach') },
+            { name: 'store', live: false, check: () => (replica.view ? undefined : 'no sequencer is reachable') },
           ],
           metrics,
           ...(base.tracer ? { tracer: base.tracer } : {}),

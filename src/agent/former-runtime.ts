@@ -25,7 +25,7 @@ export function leaveFormerRuntime(
     start: async () => {
       const former = await formerIn(directory);
       if (former !== undefined && former !== present) {
-        log.info('ends the pods of the runtime that this machine had before', { runtime: former });
+        log.info('stopping the pods of the previous container runtime', { runtime: former });
         try {
           await endPods(make(former));
         } catch (error) {

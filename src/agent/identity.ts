@@ -61,7 +61,7 @@ export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames
   if (present) return comeBack(deps, config, await named(deps, config, present), names);
   const restored = await readFoundingFacts(config.dataDir);
   if (restored && config.join !== undefined) {
-    throw new Error(`${config.dataDir} was restored from a backup and founds a cluster: start it without --join`);
+    throw new Error(`${config.dataDir} was restored from a backup and creates a new cluster: start it without --join`);
   }
   const peerKey = await newPeerKey();
   const keys = { nodeName: config.name, peerId: peerIdOf(peerKey), peerKey };

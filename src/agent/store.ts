@@ -51,7 +51,7 @@ export function createStore(
     const state = majorityState(replica.registry, replica.view?.voters ?? []);
     return state.held
       ? undefined
-      : `${withoutMajority(state)}: Leases, StatefulSets and what is marked so stay as they are`;
+      : `${withoutMajority(state)}: Leases, StatefulSets and objects with the majority policy are read-only`;
   };
   const replica: Replica = new Replica(
     {

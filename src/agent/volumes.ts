@@ -154,7 +154,7 @@ function nodeRequest({ nodes, certificates }: NodeVolumesDeps): NodeRequest {
     const { addresses = [], daemonEndpoints } = nodes.get('', node)?.status ?? {};
     const host = addresses.find(({ type }) => type === 'InternalIP')?.address;
     const port = daemonEndpoints?.kubeletEndpoint?.Port;
-    if (!host || !port) throw new Error(`nobody knows the address of node ${node}`);
+    if (!host || !port) throw new Error(`no address is known for node ${node}`);
     const options = { ...certificates.tls, host, port, method, path, timeout: REQUEST_TIMEOUT_MS };
     return httpsRequest(signal ? { ...options, signal } : options);
   };

@@ -26,9 +26,12 @@ export interface Connected {
 
 export function addConnectionOptions(command: Command): Command {
   return command
-    .option('--kubeconfig <file>', 'Server and credentials; else $KUBECONFIG, the data directory, ~/.kube/config')
-    .option('--context <name>', 'Context of the kubeconfig instead of its current one')
-    .option('-s, --server <url>', 'Server instead of the one in the kubeconfig')
+    .option(
+      '--kubeconfig <file>',
+      'Kubeconfig file (default: $KUBECONFIG, then the data directory, then ~/.kube/config)',
+    )
+    .option('--context <name>', 'Kubeconfig context to use')
+    .option('-s, --server <url>', 'API server URL, overriding the kubeconfig')
     .option(
       '--data-dir <dir>',
       `Data directory of the agent on this machine (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,

@@ -19,11 +19,11 @@ interface Entry {
 }
 
 const COMMANDS: readonly Entry[] = [
-  { name: 'install', summary: 'Make this machine a peer, as a service', load: () => import('./commands/install.js') },
-  { name: 'check', summary: 'Look whether this machine can be a peer', load: () => import('./commands/check.js') },
-  { name: 'agent', summary: 'Run this machine as a peer of the cluster', load: () => import('./commands/agent.js') },
+  { name: 'install', summary: 'Install the agent as a systemd service', load: () => import('./commands/install.js') },
+  { name: 'check', summary: 'Run preflight checks', load: () => import('./commands/check.js') },
+  { name: 'agent', summary: 'Run the agent in the foreground', load: () => import('./commands/agent.js') },
   { name: 'ui', summary: 'Open the dashboard, signed in', load: () => import('./commands/ui.js') },
-  { name: 'token', summary: 'Create, list and revoke tokens for joining', load: () => import('./commands/token.js') },
+  { name: 'token', summary: 'Create, list and revoke join tokens', load: () => import('./commands/token.js') },
   { name: 'peer', summary: 'List and remove registered peers', load: () => import('./commands/peer.js') },
   {
     name: 'kubeconfig',
@@ -40,7 +40,7 @@ const COMMANDS: readonly Entry[] = [
     summary: 'Make container images available to every node',
     load: () => import('./commands/image.js'),
   },
-  { name: 'apply', summary: 'Create or change objects from manifests', load: () => import('./commands/apply.js') },
+  { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
   { name: 'get', summary: 'Show objects', load: () => import('./commands/get.js') },
   { name: 'describe', summary: 'Show one or more objects in detail', load: () => import('./commands/describe.js') },
   {
@@ -50,53 +50,61 @@ const COMMANDS: readonly Entry[] = [
   },
   {
     name: 'conflicts',
-    summary: 'Show what merges after splits overrode, with both values',
+    summary: 'Show merge conflicts from network partitions, with both values',
     load: () => import('./commands/conflicts.js'),
   },
-  { name: 'diff', summary: 'Show what changed of an object since then', load: () => import('./commands/diff.js') },
+  {
+    name: 'diff',
+    summary: 'Show how an object changed since a revision or time',
+    load: () => import('./commands/diff.js'),
+  },
   {
     name: 'chaos',
-    summary: 'Strike peers, one at a time, and report how the cluster takes it',
+    summary: 'Inject faults into peers and report how the cluster responds',
     load: () => import('./commands/chaos.js'),
   },
   {
     name: 'backup',
-    summary: 'Save all objects of the cluster to a file',
+    summary: 'Back up all objects of the cluster to a file',
     load: () => import('./commands/backup.js'),
   },
   {
     name: 'restore',
-    summary: 'Make a data directory out of a backup',
+    summary: 'Restore a backup into a data directory',
     load: () => import('./commands/restore.js'),
   },
-  { name: 'volume', summary: 'Save and load the files of claims', load: () => import('./commands/volume.js') },
-  { name: 'store', summary: 'Check and print the store of a stopped agent', load: () => import('./commands/store.js') },
+  { name: 'volume', summary: 'Back up and restore the data of volumes', load: () => import('./commands/volume.js') },
+  {
+    name: 'store',
+    summary: 'Verify, dump or encrypt the store of a stopped agent',
+    load: () => import('./commands/store.js'),
+  },
   { name: 'logs', summary: 'Print the logs of a container', load: () => import('./commands/logs.js') },
   { name: 'exec', summary: 'Run a command in a container', load: () => import('./commands/exec.js') },
   { name: 'scale', summary: 'Set the number of replicas', load: () => import('./commands/scale.js') },
-  { name: 'rollout', summary: 'Follow or start a change of pods', load: () => import('./commands/rollout.js') },
+  { name: 'rollout', summary: 'Manage a rollout', load: () => import('./commands/rollout.js') },
   { name: 'delete', summary: 'Delete objects', load: () => import('./commands/delete.js') },
   {
     name: 'reset',
-    summary: 'Make this machine leave its cluster, and delete its data',
+    summary: 'Leave the cluster and delete the data on this machine',
     load: () => import('./commands/reset.js'),
   },
   {
     name: 'uninstall',
-    summary: 'Take skein off this machine',
+    summary: 'Remove skein from this machine',
     load: () => import('./commands/uninstall.js'),
   },
   {
     name: 'upgrade',
-    summary: 'Bring another build to all peers, one after the other',
+    summary: 'Upgrade all peers, one at a time',
     load: () => import('./commands/upgrade.js'),
   },
   {
     name: 'cluster',
-    summary: 'Make whole clusters on this machine, for trying and for tests',
+    summary: 'Run local clusters for development and tests',
     load: () => import('./commands/cluster.js'),
   },
-  { name: 'completion', summary: 'Print the completion for a shell', load: () => import('./commands/completion.js') },
+  { name: 'completion', summary: 'Print a shell completion script', load: () => import('./commands/completion.js') },
   { name: 'version', summary: 'Print the versions of client and server', load: () => import('./commands/version.js') },
 ];
 

@@ -20,7 +20,7 @@ export async function confirm(
   context: CliContext,
 ): Promise<void> {
   if (yes === true) return;
-  if (!process.stdin.isTTY) throw new CliError(`${question} Say so with --yes: there is nobody to ask here`);
+  if (!process.stdin.isTTY) throw new CliError(`${question} Confirm with --yes: standard input is not a terminal`);
   const lines = createInterface({ input: context.stdin, output: process.stderr });
   try {
     if (!/^y(es)?$/i.test((await lines.question(`${question} [y/N] `)).trim()))

@@ -100,7 +100,7 @@ export class MajorityConditions implements Service {
       reason: state.held ? 'MajorityHeld' : 'NoMajority',
       message: state.held
         ? `this part of the cluster has ${state.present} of ${state.registered} registered peers`
-        : `${withoutMajority(state)}: Leases, StatefulSets and what is marked so stay as they are`,
+        : `${withoutMajority(state)}: Leases, StatefulSets and objects with the majority policy are read-only`,
       lastHeartbeatTime: at,
       lastTransitionTime: at,
     };

@@ -14,4 +14,4 @@ export function majorityState(registry: PeerRegistry | undefined, voters: readon
 }
 
 export const withoutMajority = ({ present, registered }: MajorityState): string =>
-  `this part of the cluster has ${present} of ${registered} registered peers, which is no majority`;
+  `this part of the cluster has ${present} of ${registered} registered peers, which is not a majority`;

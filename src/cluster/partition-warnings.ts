@@ -28,7 +28,7 @@ export function warningExecutor(
     const missing = [...outOfReach()];
     if (missing.length === 0) return reply;
     const text =
-      `${missing.length} peer(s) out of reach (${missing.join(', ')}): if they are alive, they may change this too; ` +
+      `${missing.length} peer(s) unreachable (${missing.join(', ')}): if they are alive, they may change this too; ` +
       'such changes are merged when they return';
     const more = handicap();
     return { ...reply, warnings: [...reply.warnings, text, ...(more === undefined ? [] : [more])] };

@@ -47,11 +47,11 @@ export function removePeer(
       throw conflict(
         PEERS,
         name,
-        `${withoutMajority(state)}. If that machine is gone for good, and is not at work elsewhere, say so with --force`,
+        `${withoutMajority(state)}. If that machine is permanently gone and not running in another partition, confirm with --force`,
       );
     }
     if (state.held && !isSettled(registry, standing)) {
-      throw new ApiError(503, 'ServiceUnavailable', 'another change of the registered peers is under way', {
+      throw new ApiError(503, 'ServiceUnavailable', 'another change of the registered peers is in progress', {
         retryAfterSeconds: 1,
       });
     }

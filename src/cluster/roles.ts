@@ -74,9 +74,9 @@ export class RoleRunner implements Service {
     try {
       await service.start();
       this.terms.set(role, { epoch, service });
-      this.log.info('took a role', { role, epoch });
+      this.log.info('acquired a role', { role, epoch });
     } catch (error) {
-      this.log.error('could not take a role', { role, epoch, error: errorText(error) });
+      this.log.error('could not start a role', { role, epoch, error: errorText(error) });
     }
   }
 
@@ -84,7 +84,7 @@ export class RoleRunner implements Service {
     this.terms.delete(role);
     try {
       await service.stop();
-      this.log.info('gave up a role', { role, epoch });
+      this.log.info('released a role', { role, epoch });
     } catch (error) {
       this.log.error('a role did not stop cleanly', { role, epoch, error: errorText(error) });
     }

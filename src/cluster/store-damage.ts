@@ -37,7 +37,7 @@ export function setAsideStores(dataDir: string): string[] {
 export function storeWarnings(dataDir: string, { storeDamage, diskTrouble }: DamagedReplica): string[] {
   const asides = setAsideStores(dataDir);
   return [
-    ...(diskTrouble === undefined ? [] : [`${diskTrouble}: this peer has no part in the cluster until there is`]),
+    ...(diskTrouble === undefined ? [] : [`${diskTrouble}: this peer has left the cluster until there is`]),
     ...(asides.length === 0 ? [] : [damageText(asides, storeDamage)]),
   ];
 }
@@ -48,10 +48,10 @@ function damageText(asides: readonly string[], damage: Replica['storeDamage']): 
     damage?.aside !== newest
       ? ''
       : damage.salvaged === undefined
-        ? '; the other peers give it back everything (if there are none left: `skein restore --replace`)'
-        : `; ${damage.salvaged} objects could be read and were taken over, others may be missing or older than they were`;
+        ? '; the other peers rebuild it (if there are none left: `skein restore --replace`)'
+        : `; ${damage.salvaged} objects were salvaged, others may be missing or older than they were`;
   const more = asides.length > 1 ? ` (and ${asides.length - 1} before)` : '';
-  return `the store of this peer was damaged and set aside as ${newest}${more}${became}: remove that when you have looked at it`;
+  return `the store of this peer was damaged and set aside as ${newest}${more}${became}: delete it after inspection`;
 }
 
 export interface StoreDamageDeps extends ControllerDeps {

@@ -19,7 +19,10 @@ export function fileAddressBook(path: string, log: Logger): AddressBook {
         throw new Error('it is no list of peers with their addresses');
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
-          log.warn('the address book cannot be read; peers will be learnt anew', { path, error: errorText(error) });
+          log.warn('the address book cannot be read; peers will be discovered again', {
+            path,
+            error: errorText(error),
+          });
         }
         return [];
       }

@@ -173,7 +173,7 @@ export class MachineWatch implements Service {
       const answers = darkSinceMs === undefined;
       if (this.shown.get(name) === answers) continue;
       this.shown.set(name, answers);
-      this.deps.log.info(answers ? 'the machine of a silent peer answers again' : 'a machine does not answer', {
+      this.deps.log.info(answers ? 'the machine of an unresponsive peer answers again' : 'a machine does not answer', {
         node: name,
       });
       for (const listener of this.listeners) listener(name);

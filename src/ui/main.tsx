@@ -19,7 +19,7 @@ import { WorkloadPage } from './views/workload.js';
 import { Workloads } from './views/workloads.js';
 
 const DOORS: readonly Door[] = [
-  { path: '', title: 'Now' },
+  { path: '', title: 'Overview' },
   { path: 'workloads', title: 'Workloads' },
   { path: 'pods', title: 'Pods' },
   { path: 'services', title: 'Services' },

@@ -1,4 +1,4 @@
-/** Where the page is, in the part of its address that no server sees: `#/pods/default/web-1?tab=logs`. */
+/** Where the page is, in the partition of its address that no server sees: `#/pods/default/web-1?tab=logs`. */
 import { signal } from '@preact/signals';
 
 export interface Place {

@@ -1,4 +1,4 @@
-/** Peers that die, are cut off or split: what goes on, how soon, and what is whole again afterwards. */
+/** Peers that die, are cut off or split: what goes on, how soon, and what is recovered afterwards. */
 import assert from 'node:assert/strict';
 import type { Answer, Api, Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';

@@ -29,10 +29,10 @@ describe('one of two machines', function () {
     await one.call('POST', path, lease('before'));
     await cluster.agent(2).kill();
     await eventually('the majority is gone', 20_000, async () => !(await one.get('/skein/v1/status')).majority.held);
-    await assert.rejects(one.call('POST', path, lease('alone')), /1 of 2 registered peers, which is no majority/);
+    await assert.rejects(one.call('POST', path, lease('alone')), /1 of 2 registered peers, which is not a majority/);
     assert.equal((await one.get(`${path}/before`)).spec.holderIdentity, 'me');
     await eventually('its node says so', 10_000, async () => (await minority()) === 'True');
-    await assert.rejects(one.call('DELETE', '/skein/v1/peers/h2'), /say so with --force/);
+    await assert.rejects(one.call('DELETE', '/skein/v1/peers/h2'), /confirm with --force/);
     await one.call('DELETE', '/skein/v1/peers/h2?force=true');
     await one.call('POST', path, lease('alone'));
     // What was struck off stays out with what it has: it may come back as a new machine.

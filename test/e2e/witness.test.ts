@@ -37,6 +37,6 @@ describe('a witness', function () {
     await assert.rejects(api.get(`/api/v1/nodes/${witness.name}`), /not found/);
     await witness.kill();
     await eventually('the majority is gone', 30_000, async () => !(await second.status()).majority.held);
-    await assert.rejects(write(), /no majority/);
+    await assert.rejects(write(), /not a majority/);
   });
 });

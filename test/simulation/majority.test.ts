@@ -152,7 +152,7 @@ describe('a part of the cluster without a majority', function () {
       });
     const refused = await update(0, 'left');
     assert.equal(refused.code, 503);
-    assert.match((refused.body as { message: string }).message, /1 of 3 registered peers, which is no majority/);
+    assert.match((refused.body as { message: string }).message, /1 of 3 registered peers, which is not a majority/);
     assert.equal(holder(cluster, 0), 'first');
     assert.equal((await update(1, 'right')).code, 200);
     cluster.network.heal();

@@ -53,7 +53,7 @@ export async function restore(
   const summary = await checkBackup(file, passphrase);
   const present = OF_A_CLUSTER.filter((name) => existsSync(join(dataDir, name)));
   if (present.length > 0 && !replace) {
-    throw new NotEmpty(`${dataDir} holds a cluster already: name another --data-dir, or put it aside with --replace`);
+    throw new NotEmpty(`${dataDir} holds a cluster already: name another --data-dir, or use --replace`);
   }
   const storePath = join(dataDir, 'store');
   const unlock = existsSync(storePath) ? await lockStore(storePath) : () => Promise.resolve();

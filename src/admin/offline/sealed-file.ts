@@ -91,7 +91,7 @@ export async function* openSealed(
       if (rest.length < 4) break;
       const field = rest.readUInt32LE();
       const length = field % LAST;
-      if (length > MAX_PART || ended) throw new BackupUnreadable('the backup is damaged: a part makes no sense');
+      if (length > MAX_PART || ended) throw new BackupUnreadable('the backup is damaged: a chunk is invalid');
       const end = 4 + TAG + length;
       if (rest.length < end) break;
       yield decrypt(key, part++, rest.subarray(0, end));

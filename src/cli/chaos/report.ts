@@ -46,7 +46,7 @@ export function reportText(report: ChaosReport): string {
     `${many(writes.acknowledged, 'write')} acknowledged, ${writes.failed} failed, ${lost.length} lost; ` +
       `longest time without one through the other peers: ${seconds(longest)}`,
     ...lost.map((text) => `Lost: ${text}`),
-    ...(notWhole === null ? [] : [`The peers are not whole: ${notWhole}`]),
+    ...(notWhole === null ? [] : [`The cluster did not recover: ${notWhole}`]),
   ];
   return `${columns([header, ...rows])}\n${lines.join('\n')}\n`;
 }

@@ -18,7 +18,7 @@ export interface ChaosOptions {
   /** Only this one is struck. */
   readonly only?: string | undefined;
   readonly evenLast: boolean;
-  /** How long all peers may take to be back, in milliseconds. */
+  /** Timeout for all peers to recover, in milliseconds. */
   readonly wholeWithinMs: number;
   /** Told what happens, a line at a time. */
   readonly say: (text: string) => void;
@@ -95,7 +95,7 @@ async function blow(
     if ((await missingToWhole(targets)) === undefined) wholeMs = Math.round(clock.monotonicMs() - healedMs);
     else await clock.sleep(POLL_MS, signal).catch(() => undefined);
   }
-  say(wholeMs === null ? '  not whole again' : `  whole again after ${(wholeMs / 1000).toFixed(2)} s`);
+  say(wholeMs === null ? '  not recovered' : `  recovered after ${(wholeMs / 1000).toFixed(2)} s`);
   return { peer: victim.name, action, time, fromMs, toMs: clock.monotonicMs(), wholeMs };
 }
 

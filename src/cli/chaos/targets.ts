@@ -44,7 +44,7 @@ export async function findTargets(
   }
   if (off.length > 0) {
     throw new CliError(
-      `${off.join(', ')}: takes no part in chaos; start the agents with --chaos (or SKEIN_CHAOS=true)`,
+      `${off.join(', ')}: does not accept faults; start the agents with --chaos (or SKEIN_CHAOS=true)`,
     );
   }
   return targets.toSorted((a, b) => (a.name < b.name ? -1 : 1));

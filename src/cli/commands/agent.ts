@@ -80,15 +80,15 @@ export function addSettings(command: Command): Command {
 
 export function configure(command: Command, context: CliContext): void {
   command.description(
-    'Run this machine as a peer of the cluster, in the foreground. Without --join the first start founds a cluster; ' +
-      'later starts go on where the last one ended.',
+    'Run the agent in the foreground. Without --join the first start creates a new cluster; ' +
+      'later starts resume from the data directory.',
   );
   addSettings(command);
   command.option(
     '--config <file>',
-    'YAML file with these settings, in camelCase; environment and flags go first (SKEIN_CONFIG)',
+    'YAML file with these settings, in camelCase; environment variables and flags override it (SKEIN_CONFIG)',
   );
-  command.option('--dry-run', 'Only say whether these settings make sense');
+  command.option('--dry-run', 'Only validate the settings');
   command.action(async (flags: Record<string, unknown>) => {
     const { config: given, dryRun, ...settings } = flags;
     const file = typeof given === 'string' ? given : context.env['SKEIN_CONFIG'];

@@ -31,12 +31,12 @@ type Outcome = 'created' | 'configured' | 'unchanged';
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
-    .description('Create or change objects so that they are as the manifests say.')
+    .description('Create or update objects to match the manifests.')
     .requiredOption('-f, --filename <path...>', 'Files or directories with manifests; - for standard input')
-    .option('-R, --recursive', 'Directories with everything below them')
-    .option('-n, --namespace <name>', 'Namespace of what names none; the one of the kubeconfig unless told')
+    .option('-R, --recursive', 'Read directories recursively')
+    .option('-n, --namespace <name>', 'Namespace for objects that name none (default: from the kubeconfig)')
     .addOption(
-      new Option('--dry-run <strategy>', 'server: let the server check and complete it all, and keep nothing').choices([
+      new Option('--dry-run <strategy>', 'server: validate and default on the server without persisting').choices([
         'none',
         'server',
       ]),

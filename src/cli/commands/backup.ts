@@ -35,11 +35,11 @@ export function configure(command: Command, context: CliContext): void {
     .requiredOption('-o, --output <file>', 'File to write; one that exists is not overwritten')
     .option(
       '--with-ca',
-      "With the cluster's CA key and secret, so that certificates and tokens stay good after a restore: whoever has the file " +
-        'can become anybody in the cluster',
+      "With the cluster's CA key and secret, so that certificates and tokens stay valid after a restore: anyone who has the file " +
+        'can act as any user of the cluster',
     )
     .option('--passphrase-file <file>', 'Encrypt it with the passphrase in this file, which a restore then needs too')
-    .option('--volumes <directory>', 'Save the files of claims there too, as `skein volume save` does')
+    .option('--volumes <directory>', 'Also save the data of volumes to this directory, as `skein volume save` does')
     .action((flags: Flags) => backup(flags, context));
 }
 

@@ -32,21 +32,21 @@ interface Flags extends ConnectionFlags {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
-      'Strike the peers of a cluster, one at a time, while a small ConfigMap is written through all of them, and report how it ' +
+      'Inject faults into one peer at a time while a small ConfigMap is written through all peers, and report how it ' +
         'went. The agents must have been started with --chaos. Exit code 1 when an acknowledged write was lost or a peer stayed away.',
     )
-    .option('-n, --namespace <name>', 'Where the ConfigMap is; the one of the kubeconfig unless told')
-    .option('--kill-peer', 'End agents as kill -9 does; what started them has to start them again')
-    .option('--cut-peer', 'Cut peers off from the others for a time; their API goes on')
-    .option('--pause-peer', 'Stop agents (SIGSTOP) for a time')
-    .option('--every <duration>', 'How often; never before all peers are back', '30s')
-    .option('--for <duration>', 'For how long', '10m')
+    .option('-n, --namespace <name>', 'Namespace of the ConfigMap (default: from the kubeconfig)')
+    .option('--kill-peer', 'Kill agents with SIGKILL; their supervisor must restart them')
+    .option('--cut-peer', 'Disconnect peers from the mesh for a while; their API stays up')
+    .option('--pause-peer', 'Freeze agents (SIGSTOP) for a while')
+    .option('--every <duration>', 'Interval between faults; the next waits until all peers have recovered', '30s')
+    .option('--for <duration>', 'Duration of the run', '10m')
     .option('--down <duration>', 'How long a cut or a pause lasts', '10s')
-    .option('--within <duration>', 'How long all peers may take to be back', '5m')
-    .option('--peer <name>', 'Always this one; any of them unless told')
-    .option('--seed <n>', 'Choose the same peers and actions again')
-    .option('--even-last', 'Also where no other peer is alive')
-    .addOption(new Option('-o, --output <format>', 'Print the report for programs').choices(['json']))
+    .option('--within <duration>', 'Timeout for all peers to recover', '5m')
+    .option('--peer <name>', 'Target only this peer (default: any)')
+    .option('--seed <n>', 'Random seed, to repeat a run')
+    .option('--even-last', 'Also target the last live peer')
+    .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action((flags: Flags) => chaos(flags, context));
 }
 
@@ -68,13 +68,13 @@ async function chaos(flags: Flags, context: CliContext): Promise<void> {
   const overrides = { onWarning: () => undefined, requestTimeoutMs: REQUEST_MS, connectTimeoutMs: REQUEST_MS };
   const targets = await findTargets(flags, context, overrides);
   if (flags.peer !== undefined && !targets.some(({ name }) => name === flags.peer)) {
-    throw new CliError(`no living peer is named "${flags.peer}"`);
+    throw new CliError(`no live peer is named "${flags.peer}"`);
   }
   if (targets.length === 1 && !options.evenLast) {
-    throw new CliError(`${targets[0]?.name} is the only living peer: say with --even-last that it is meant`);
+    throw new CliError(`${targets[0]?.name} is the only live peer: confirm with --even-last`);
   }
   const missing = await missingToWhole(targets);
-  if (missing !== undefined) throw new CliError(`the cluster is not whole before anything was done to it: ${missing}`);
+  if (missing !== undefined) throw new CliError(`the cluster is unhealthy before the first fault: ${missing}`);
   const namespace = flags.namespace ?? (await connect(flags, context)).namespace;
   const canary = new Canary(deps, targets, { namespace, name: `skein-chaos-${safeSuffix(systemRandom)}` });
   const writing = new AbortController();
@@ -110,18 +110,18 @@ function actionsOf({ killPeer, cutPeer, pausePeer }: Flags): readonly Action[] {
   if (killPeer) actions.push('kill');
   if (cutPeer) actions.push('cut');
   if (pausePeer) actions.push('pause');
-  if (actions.length === 0) throw new UsageError('say what is to happen: --kill-peer, --cut-peer or --pause-peer');
+  if (actions.length === 0) throw new UsageError('choose a fault: --kill-peer, --cut-peer or --pause-peer');
   return actions;
 }
 
 function durationOf(flag: string, text: string): number {
   const ms = parseDuration(text);
-  if (ms === undefined || ms <= 0) throw new UsageError(`${flag} is no duration such as 30s or 10m: ${text}`);
+  if (ms === undefined || ms <= 0) throw new UsageError(`${flag} is not a duration such as 30s or 10m: ${text}`);
   return ms;
 }
 
 function seedOf(text: string): number {
   const seed = Number(text);
-  if (!Number.isInteger(seed)) throw new UsageError(`--seed is no whole number: ${text}`);
+  if (!Number.isInteger(seed)) throw new UsageError(`--seed is not an integer: ${text}`);
   return seed;
 }

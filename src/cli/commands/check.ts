@@ -20,13 +20,11 @@ interface Flags {
 
 export function configure(command: Command, context: CliContext): void {
   command
-    .description(
-      'Look at this machine as `skein install` does: what a peer needs, and the command that brings what is missing.',
-    )
-    .option('--data-dir <dir>', 'Where the data will be (default: /var/lib/skein; SKEIN_DATA_DIR)')
+    .description('Run the preflight checks of `skein install`, print how to fix what fails, and list the hardware.')
+    .option('--data-dir <dir>', 'Data directory (default: /var/lib/skein; SKEIN_DATA_DIR)')
     .option('--docker-host <url>', 'Address of the Docker Engine (SKEIN_DOCKER_HOST, DOCKER_HOST)')
-    .option('--runtime <name>', 'What will run containers: docker or containerd (default: docker; SKEIN_RUNTIME)')
-    .option('--witness', 'It will only vote, and needs nothing that runs pods (SKEIN_WITNESS)')
+    .option('--runtime <name>', 'Container runtime: docker or containerd (default: docker; SKEIN_RUNTIME)')
+    .option('--witness', 'Check for a witness, which needs no container runtime (SKEIN_WITNESS)')
     .action(async (flags: Flags) => {
       const [findings, inventory] = await Promise.all([examine(flags, context), collectInventory()]);
       context.stdout.write(report(findings));

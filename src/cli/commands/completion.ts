@@ -6,8 +6,8 @@ import type { CliContext } from '../context.js';
 export function configure(command: Command, context: CliContext): void {
   command
     .description(
-      'Print the completion for a shell. For bash: skein completion bash | sudo tee /etc/bash_completion.d/skein; for zsh and fish into ' +
-        'a folder of their own completions.',
+      'Print a shell completion script. For bash: skein completion bash | sudo tee /etc/bash_completion.d/skein; for zsh and fish, save it in ' +
+        'their completions directory.',
     )
     .argument('[shell]', 'bash, zsh or fish')
     .action((shell: string | undefined) => void context.stdout.write(completionScript(shell)));

@@ -46,13 +46,16 @@ interface Flags extends ConnectionFlags {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
-      'Show what merges after splits overrode, with both values: `skein conflicts`, `skein conflicts deploy/web`.',
+      'Show merge conflicts from network partitions, with both values: `skein conflicts`, `skein conflicts deploy/web`.',
     )
-    .argument('[type-and-name...]', 'Objects: deploy, deploy/web, or deploy web; all unless told')
-    .option('-n, --namespace <name>', 'Namespace; of objects the one of the kubeconfig, otherwise all unless told')
-    .option('--since <duration>', 'Only merges of that time, such as 2h')
+    .argument('[type-and-name...]', 'Objects: deploy, deploy/web, or deploy web (default: all)')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig if objects are named, otherwise all)')
+    .option('--since <duration>', 'Only conflicts newer than this, such as 2h')
     .addOption(
-      new Option('-o, --output <format>', 'Who wrote where and when, or the whole answer').choices(['wide', 'json']),
+      new Option(
+        '-o, --output <format>',
+        'Output format: wide adds writer, partition and time; json has the full values',
+      ).choices(['wide', 'json']),
     )
     .action(async (args: string[], flags: Flags) => {
       const answer = await ask(args, flags, context);
@@ -63,7 +66,8 @@ export function configure(command: Command, context: CliContext): void {
 async function ask(args: readonly string[], flags: Flags, context: CliContext): Promise<Conflicts> {
   const words = args.length > 0 ? parseTargets(args) : undefined;
   const ms = flags.since === undefined ? undefined : parseDuration(flags.since);
-  if (flags.since !== undefined && ms === undefined) throw new UsageError(`"${flags.since}" is no duration such as 2h`);
+  if (flags.since !== undefined && ms === undefined)
+    throw new UsageError(`"${flags.since}" is not a duration such as 2h`);
   const query = ms === undefined ? {} : { since: rfc3339(context.clock.nowMs() - ms) };
   const { client, namespace } = await connect(flags, context);
   if (!words) {
@@ -94,7 +98,7 @@ const originText = ({ by, time, part }: Value) =>
   `${by ?? '-'} ${time ?? '-'} ${part.length > 0 ? part.join(',') : '-'}`;
 
 function text({ items }: Conflicts, wide: boolean): string {
-  if (items.length === 0) return 'No conflicts: no merge overrode anything, as far as it is kept.\n';
+  if (items.length === 0) return 'No merge conflicts found.\n';
   const head = [
     'NAMESPACE',
     'KIND/NAME',

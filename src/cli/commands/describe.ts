@@ -22,8 +22,8 @@ interface Flags extends ConnectionFlags {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description('Show objects in detail, with their events: `skein describe pod web`, `skein describe nodes`.')
-    .argument('<types-and-names...>', 'Types (by plural, singular or short name) and names or beginnings of names')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
+    .argument('<types-and-names...>', 'Types (by plural, singular or short name) and names or name prefixes')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
     .option('-A, --all-namespaces', 'In all namespaces')
     .option('-l, --selector <labels>', 'Only objects with these labels, such as app=web')
     .option('--no-events', 'Without events')

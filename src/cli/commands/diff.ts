@@ -23,12 +23,12 @@ interface Flags extends ConnectionFlags {
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
-    .description('Show what of an object changed since a revision or a time: `skein diff deploy/web --from 1234`.')
+    .description('Show how an object changed since a revision or time: `skein diff deploy/web --from 1234`.')
     .argument('<type-and-name...>', 'One object: deploy/web, or deploy web')
     .requiredOption('--from <moment>', 'A revision, or a time such as 2026-01-31T12:00:00Z')
-    .option('--to <moment>', 'Until then; until now unless told')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
-    .addOption(new Option('-o, --output <format>', 'Print the whole answer').choices(['json']))
+    .option('--to <moment>', 'End revision or time (default: now)')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+    .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (args: string[], flags: Flags) => {
       const { from, to } = flags;
       const difference = await pastOf<Difference>(args, flags, context, { from, to });

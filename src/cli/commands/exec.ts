@@ -22,12 +22,12 @@ const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 25
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description('Run a command in a container: `skein exec web-0 -- ls /`, `skein exec -it deploy/web -- sh`.')
-    .argument('<pod|type/name>', 'A pod, or something that has pods (the first of them is taken)')
-    .argument('<command...>', 'What to run, after --')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
-    .option('-c, --container <name>', 'Which container; the first unless told')
-    .option('-i, --stdin', 'Pass the standard input on')
-    .option('-t, --tty', 'With a terminal')
+    .argument('<pod|type/name>', 'A pod, or a workload whose first pod is used')
+    .argument('<command...>', 'Command to run, after --')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+    .option('-c, --container <name>', 'Container name (default: the first)')
+    .option('-i, --stdin', 'Pass standard input to the container')
+    .option('-t, --tty', 'Allocate a TTY')
     .action((target: string, words: string[], flags: Flags) => exec(target, words, flags, context));
 }
 

@@ -37,18 +37,21 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description('Show objects: `skein get pods`, `skein get deploy web -o yaml`, `skein get deploy/web svc/web`.')
     .argument('[types-and-names...]', 'Types (by plural, singular or short name) and names')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
     .option('-A, --all-namespaces', 'In all namespaces')
-    .addOption(new Option('-o, --output <format>', 'How to print: wide, yaml, json or name'))
+    .addOption(new Option('-o, --output <format>', 'Output format: wide, yaml, json or name'))
     .option('-l, --selector <labels>', 'Only objects with these labels, such as app=web')
     .option('--field-selector <fields>', 'Only objects with these fields, such as status.phase=Running')
-    .option('-w, --watch', 'Afterwards, print changes as they come')
-    .option('--watch-only', 'Print changes only')
-    .option('--no-headers', 'Without the header line')
-    .option('--show-labels', 'With a column of labels')
-    .option('--show-managed-fields', 'With metadata.managedFields in yaml and json')
-    .option('--at <moment>', 'As they were at a revision or a time such as 2026-01-31T12:00:00Z; in yaml, or json')
-    .option('--ignore-not-found', 'Objects that do not exist are no failure')
+    .option('-w, --watch', 'After listing, watch for changes')
+    .option('--watch-only', 'Watch for changes without listing first')
+    .option('--no-headers', 'Do not print headers')
+    .option('--show-labels', 'Show labels as the last column')
+    .option('--show-managed-fields', 'Keep metadata.managedFields in yaml and json')
+    .option(
+      '--at <moment>',
+      'Show objects as they were at a revision or a time such as 2026-01-31T12:00:00Z; in yaml, or json',
+    )
+    .option('--ignore-not-found', 'Do not fail if an object does not exist')
     .action((args: string[], flags: GetFlags) => get(args, flags, context));
 }
 
@@ -84,7 +87,7 @@ async function get(args: readonly string[], flags: GetFlags, context: CliContext
 }
 
 function checkPast({ groups }: TargetWords, { watch, watchOnly, output }: GetFlags): void {
-  if (watch || watchOnly || output === 'wide') throw new UsageError('--at goes with neither --watch nor -o wide');
+  if (watch || watchOnly || output === 'wide') throw new UsageError('--at cannot be used with --watch or -o wide');
   if (groups.some(({ names }) => names.length === 0)) throw new UsageError('--at needs the names of objects');
 }
 

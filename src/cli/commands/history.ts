@@ -25,8 +25,8 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description('Show who changed which fields of an object, and when: `skein history deploy/web`.')
     .argument('<type-and-name...>', 'One object: deploy/web, or deploy web')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
-    .addOption(new Option('-o, --output <format>', 'Print the whole answer').choices(['json']))
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+    .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (args: string[], flags: Flags) => {
       const history = await pastOf<History>(args, flags, context, {});
       context.stdout.write(flags.output === 'json' ? jsonText(history) : text(history));
@@ -36,7 +36,7 @@ export function configure(command: Command, context: CliContext): void {
 function text({ reachesBackTo, changes }: History): string {
   const rows = changes.flatMap(({ revision, time, kind, by, fields }) => {
     const lines = kind === 'changed' ? fields.map(fieldLine) : [kind];
-    const [first = 'only what every write moves', ...more] = lines;
+    const [first = 'bookkeeping fields only', ...more] = lines;
     return [[String(revision), time, by || '-', first], ...more.map((line) => ['', '', '', line])];
   });
   const { revision, time } = reachesBackTo;

@@ -17,7 +17,7 @@ interface Flags {
 export function configure(command: Command, context: CliContext): void {
   command
     .description('Print the kubeconfig of the administrator, with certificates inline.')
-    .option('--server <url>', 'Put this URL in, such as https://10.0.0.1:6443, for use on another machine')
+    .option('--server <url>', 'Server URL to write into it, such as https://10.0.0.1:6443, for use on another machine')
     .option(
       '--data-dir <dir>',
       `Data directory of the agent on this machine (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,

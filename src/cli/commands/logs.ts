@@ -33,15 +33,15 @@ export function configure(command: Command, context: CliContext): void {
       'Print the logs of a container: `skein logs web-0`, `skein logs -f deploy/web -c app`; or of all pods with these labels, by time, ' +
         'also of pods that are gone: `skein logs -l app=web --since 1h`.',
     )
-    .argument('[pod|type/name]', 'A pod, or something that has pods (the first of them is taken)')
+    .argument('[pod|type/name]', 'A pod, or a workload whose first pod is used')
     .argument('[container]', 'The same as -c')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
-    .option('-c, --container <name>', 'Which container; the first unless told')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+    .option('-c, --container <name>', 'Container name (default: the first)')
     .option('-l, --selector <labels>', 'All pods with these labels, merged by time')
     .option('-A, --all-namespaces', 'With --selector: in every namespace')
-    .option('-f, --follow', 'Go on as the log grows')
-    .option('-p, --previous', 'Of the container before its last restart')
-    .option('--timestamps', 'With the time of each line')
+    .option('-f, --follow', 'Stream new log lines')
+    .option('-p, --previous', 'Logs of the previous run of the container')
+    .option('--timestamps', 'Prefix each line with its timestamp')
     .option('--tail <lines>', 'Only the last lines; -1 is all', '-1')
     .option('--since <duration>', 'Only lines newer than this, such as 10s or 5m')
     .action((target: string | undefined, container: string | undefined, flags: Flags) => {
@@ -101,7 +101,7 @@ async function logsByLabels(
 ): Promise<void> {
   const { tailLines, sinceSeconds } = queryOf(flags);
   if (target !== undefined) throw new UsageError('only a selector (-l) or a POD name is allowed');
-  if (flags.previous) throw new UsageError('-l shows every run of a container: it does not go with -p');
+  if (flags.previous) throw new UsageError('-l shows every run of a container: it cannot be used with -p');
   const { client, namespace } = await connect(flags, context);
   const query = {
     labelSelector: selector,

@@ -18,10 +18,10 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(
     command
       .command('remove')
-      .description('Remove a machine for good: it counts no more for a majority, and the others refuse it'),
+      .description('Remove a peer permanently: it no longer counts for the majority, and its identity is revoked'),
   )
     .argument('<name>', 'Name of its node, or its peer id')
-    .option('--force', 'Without a majority too: no other part of the cluster is at work with that machine')
+    .option('--force', 'Remove it without a majority; only if it is not running in another partition')
     .action((name: string, flags: ConnectionFlags & { force?: boolean }) => remove(name, flags, context));
 }
 

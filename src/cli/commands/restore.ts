@@ -17,13 +17,13 @@ const PLAIN = ['ERR_BACKUP_UNREADABLE', 'ERR_NOT_EMPTY', 'ERR_DISK_UNAVAILABLE']
 export function configure(command: Command, context: CliContext): void {
   command
     .description(
-      'Make a data directory out of a backup. The agent that is started on it next founds a cluster with what the backup ' +
-        'holds; the others join that one with empty data directories.',
+      'Restore a backup into a data directory. The next agent started on it creates a new cluster with what the backup ' +
+        'holds; the other machines join it with empty data directories.',
     )
     .argument('<file>', 'What `skein backup` saved')
-    .option('--data-dir <dir>', `Data directory to make (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`)
+    .option('--data-dir <dir>', `Data directory to create (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`)
     .option('--passphrase-file <file>', 'File with the passphrase of an encrypted backup')
-    .option('--replace', 'Put the cluster that the data directory holds aside, and keep it there')
+    .option('--replace', 'Move the existing cluster data to a subdirectory first')
     .action((file: string, flags: Flags) => restoreFile(file, flags, context));
 }
 
@@ -39,8 +39,8 @@ async function restoreFile(file: string, flags: Flags, context: CliContext): Pro
     if (aside !== undefined) context.stdout.write(`what was there is in ${aside} now\n`);
     context.stdout.write(`${records} objects as of revision ${header.revision} restored to ${dataDir}\n`);
     const keys = header.keys
-      ? 'certificates and tokens of the old cluster stay good'
-      : 'the cluster gets a new CA: kubeconfigs, tokens and certificates of the old one are not good for it';
+      ? 'certificates and tokens of the old cluster stay valid'
+      : 'the cluster gets a new CA: kubeconfigs, tokens and certificates of the old one are no longer valid';
     context.stdout.write(`start an agent on it; ${keys}\n`);
   } catch (cause) {
     const { code = '', message } = cause as NodeJS.ErrnoException;

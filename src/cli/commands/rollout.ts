@@ -24,16 +24,16 @@ export function configure(command: Command, context: CliContext): void {
   const add = (name: string, text: string) =>
     addConnectionOptions(command.command(name).description(text))
       .argument('<type/name...>', 'A Deployment, StatefulSet or DaemonSet')
-      .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told');
-  add('status', 'Wait until all pods are as the object says')
-    .option('--no-watch', 'Say how it stands, and do not wait')
-    .option('--timeout <duration>', 'How long to wait, such as 90s; for ever unless told')
+      .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)');
+  add('status', 'Wait for the rollout to finish')
+    .option('--no-watch', 'Print the status without waiting')
+    .option('--timeout <duration>', 'Timeout, such as 90s (default: none)')
     .action((args: string[], flags: Flags) => status(args, flags, context));
-  add('restart', 'Replace the pods, a few at a time').action((args: string[], flags: Flags) =>
+  add('restart', 'Restart the pods with a rolling update').action((args: string[], flags: Flags) =>
     restart(args, flags, context),
   );
-  add('undo', 'Go back to the pods of an earlier revision')
-    .option('--to-revision <n>', 'Which; 0 is the one before the present', '0')
+  add('undo', 'Roll back to an earlier revision')
+    .option('--to-revision <n>', 'Revision to roll back to; 0 is the previous one', '0')
     .action((args: string[], flags: UndoFlags) => takeBack(args, flags, context));
 }
 

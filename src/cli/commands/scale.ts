@@ -15,9 +15,9 @@ interface Flags extends ConnectionFlags {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description('Set the number of replicas: `skein scale deploy/web --replicas=3`.')
-    .argument('<types-and-names...>', 'Deployments, StatefulSets and the like')
+    .argument('<types-and-names...>', 'Deployments, StatefulSets or other scalable objects')
     .requiredOption('--replicas <n>', 'How many')
-    .option('-n, --namespace <name>', 'Namespace; the one of the kubeconfig unless told')
+    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
     .action((args: string[], flags: Flags) => scale(args, flags, context));
 }
 

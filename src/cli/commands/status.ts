@@ -56,8 +56,8 @@ type Flags = ConnectionFlags & { readonly output?: 'json' };
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
-    .description('Show peers, liveness, role holders, revision and component, as the asked peer sees them.')
-    .addOption(new Option('-o, --output <format>', 'Print the whole answer').choices(['json']))
+    .description('Show peers, role holders, the revision and warnings, as one peer sees them.')
+    .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (flags: Flags) => {
       const { client } = await connect(flags, context);
       const status = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
@@ -91,7 +91,7 @@ function summaryRows(
       head === undefined || String(head) === String(revision) ? `${revision}` : `${revision} (newest known: ${head})`,
     ],
   ];
-  if (!view) return [...rows, ['Component:', 'none: this peer has not found its place yet']];
+  if (!view) return [...rows, ['Component:', 'none: this peer has no sequencer yet']];
   const members = view.members.map(nameOf).toSorted().join(', ');
   return [
     ...rows,

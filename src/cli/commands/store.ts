@@ -21,7 +21,7 @@ interface DumpFlags extends Flags {
 const addDataDir = (command: Command) =>
   command.option(
     '--data-dir <dir>',
-    `Data directory of a stopped agent, or a store that was set aside (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,
+    `Data directory of a stopped agent, or a store.damaged-N directory (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,
   );
 
 export function configure(command: Command, context: CliContext): void {
@@ -31,9 +31,9 @@ export function configure(command: Command, context: CliContext): void {
   addDataDir(command.command('dump'))
     .description('Print the objects as manifests, as the machine has them')
     .argument('[type]', 'Objects of one type only, or one of them: deploy, deploy/web')
-    .addOption(new Option('-o, --output <format>', 'Form of the manifests').choices(['json', 'yaml']).default('yaml'))
+    .addOption(new Option('-o, --output <format>', 'Output format').choices(['json', 'yaml']).default('yaml'))
     .option('-n, --namespace <name>', 'Objects of one namespace only')
-    .option('--secrets', 'With the Secrets')
+    .option('--secrets', 'Include Secrets')
     .action((type: string | undefined, flags: DumpFlags) => plainly(() => dump(type, flags, context)));
   addDataDir(command.command('encrypt'))
     .description(

@@ -19,12 +19,12 @@ interface Listed {
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command.command('create').description('Print a new token for `skein agent --join`'))
-    .option('--ttl <duration>', 'How long it can be used, such as 30m or 24h', '24h')
+    .option('--ttl <duration>', 'Lifetime of the token, such as 30m or 24h', '24h')
     .action((flags: ConnectionFlags & { ttl: string }) => create(flags, context));
-  addConnectionOptions(command.command('list').description('List the tokens that can be used')).action(
-    (flags: ConnectionFlags) => list(flags, context),
+  addConnectionOptions(command.command('list').description('List valid join tokens')).action((flags: ConnectionFlags) =>
+    list(flags, context),
   );
-  addConnectionOptions(command.command('revoke').description('Make a token useless at once'))
+  addConnectionOptions(command.command('revoke').description('Revoke a join token'))
     .argument('<id>', 'Id of the token, from `skein token list`')
     .action((id: string, flags: ConnectionFlags) => revoke(id, flags, context));
 }

@@ -17,7 +17,7 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
       'Open the dashboard in the browser, signed in as the user of the kubeconfig. Without a browser here it prints the address: ' +
-        'whoever has it is that user, for up to 12 hours.',
+        'anyone who has it can act as that user for up to 12 hours.',
     )
     .option('--no-open', 'Only print the address')
     .action(async (flags: Flags) => {

@@ -22,19 +22,19 @@ const ENDING = '.tar';
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(
-    command.command('save').description("Save the files of all claims of skein's classes, each as NAMESPACE.CLAIM.tar"),
+    command.command('save').description("Save the data of all claims of skein's classes, each as NAMESPACE.CLAIM.tar"),
   )
-    .argument('<directory>', 'Where to; files that exist are not overwritten')
+    .argument('<directory>', 'Target directory; existing files are not overwritten')
     .action(async (directory: string, flags: ConnectionFlags) =>
       saveVolumes((await connect(flags, context)).client, directory, context),
     );
   addConnectionOptions(
-    command.command('load').description('Put saved files back into the claims of the same names, which must be empty'),
+    command.command('load').description('Restore saved data into the claims of the same names, which must be empty'),
   )
-    .argument('<directory>', 'What `skein volume save` made')
+    .argument('<directory>', 'Directory written by `skein volume save`')
     .option(
       '--move <old=new>',
-      'Volumes of a machine that is gone belong to another one from now on; may be given several times',
+      'Reassign the volumes of a lost node to another node; repeatable',
       (text: string, texts: readonly string[]) => [...texts, text],
       [],
     )

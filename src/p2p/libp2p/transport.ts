@@ -229,7 +229,7 @@ export class Libp2pTransport implements Transport {
   searchLink(active: boolean): void {
     this.linkSearch
       .set(this.node !== undefined && (active || this.options.mdns === true))
-      .catch((error: unknown) => this.deps.log.debug('no search on the link', { error: errorText(error) }));
+      .catch((error: unknown) => this.deps.log.debug('mDNS discovery is not available', { error: errorText(error) }));
   }
 
   hangUp(peer: PeerId): void {

@@ -138,7 +138,7 @@ async function checkMagic(input: Input, hash: ReturnType<typeof createHash>): Pr
     if (version === undefined && MAGIC.subarray(0, magic.length).equals(magic)) throw new BackupUnreadable(cutOff());
     throw new BackupUnreadable(
       version === undefined
-        ? 'this is no backup of skein'
+        ? 'this is not a skein backup'
         : `the backup has format ${version}, this version reads format 1`,
     );
   }

@@ -191,7 +191,7 @@ export class Election {
         return;
       case 'yield':
         context.send(outcome.to, { t: 'stand', epoch: candidacy.epoch });
-        electionState.becomeIdle('another log is fuller', context.options.gatherMs);
+        electionState.becomeIdle('another log is longer', context.options.gatherMs);
         return;
       case 'lead':
         this.lead(candidacy.epoch, outcome.heads, candidacy.component !== null);

@@ -42,7 +42,7 @@ export class Follower {
     const lost = !context.alive().includes(following);
     const state = electionState.peerStates.get(following);
     const gaveUp = followedView !== undefined && state !== undefined && state.leader !== following;
-    if (lost || gaveUp) electionState.becomeIdle(lost ? 'the sequencer is gone' : 'the sequencer gave up');
+    if (lost || gaveUp) electionState.becomeIdle(lost ? 'the sequencer is gone' : 'the sequencer stepped down');
     else if (!followedView && waited > context.options.inviteMs) {
       electionState.becomeIdle('the promised view did not come');
     }

@@ -257,7 +257,7 @@ export class LeaderTerm {
     this.writer.write(transaction);
     const observations = metrics.counter(
       'skein_merge_overridden_observations_total',
-      'Statuses and derived objects of which a merge kept the later version, for each peer that came over',
+      'Statuses and derived objects of which a merge kept the later version, for each resynchronized peer',
     );
     for (const report of reports) {
       observations.inc({}, report.conflicts.filter((conflict) => !isTold(report, conflict)).length);

@@ -88,7 +88,7 @@ export class Leader {
       }
       const mine = componentOf(term.view);
       if (compareComponents(mine, state) > 0) {
-        context.log.info('takes in another group', { leader: state.leader, size: state.size });
+        context.log.info('merging with another partition', { leader: state.leader, size: state.size });
         electionState.see(state.epoch);
         this.stand(mine);
         return;
@@ -142,7 +142,7 @@ export class Leader {
     if (state.size === 0) this.stand(mine);
     // A group that took our members while we were taken for dead: it went on without us, so we join it.
     else if (compareComponents({ ...mine, size: mine.size - 1 }, state) <= 0) {
-      electionState.becomeIdle('a higher epoch rules', this.context.options.inviteMs);
+      electionState.becomeIdle('a higher epoch was seen', this.context.options.inviteMs);
     } else this.stand(mine);
   }
 

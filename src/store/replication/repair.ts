@@ -63,7 +63,7 @@ async function replaceDamaged(
   const salvaged = await fillStore(disk, found, found.records);
   const { lost, lostKeys } = found;
   log.error(
-    'the store is damaged and was set aside; no other peer has the data, so what can be read of it was taken over: ' +
+    'the store is damaged and was set aside; no other peer has the data, so what can be read of it was salvaged: ' +
       'objects may be missing, or older than they were',
     { aside, problem, objects: salvaged, unreadable: lost, keys: lostKeys },
   );

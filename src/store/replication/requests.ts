@@ -163,7 +163,7 @@ export class Requests {
   windDown(): void {
     if (this.hopeless !== undefined) return;
     this.cancelPatience ??= this.context.clock.timer(this.context.options.windDownMs, () => {
-      this.hopeless = 'this peer is stopping, and no sequencer is in reach';
+      this.hopeless = 'this peer is stopping, and no sequencer is reachable';
       this.retry();
     });
   }

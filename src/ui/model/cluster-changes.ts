@@ -12,10 +12,10 @@ export function changesBetween(before: ClusterState, after: ClusterState): strin
   const split = after.parts.length > 1;
   if (split && before.parts.length !== after.parts.length)
     texts.push(`The cluster is in ${after.parts.length} parts: ${after.parts.map(partText).join(' | ')}`);
-  if (!split && before.parts.length > 1) texts.push('The parts have found each other again and are merged');
+  if (!split && before.parts.length > 1) texts.push('The partitions have reconnected and merged');
   const gone = new Set(before.missing.map(({ name }) => name));
   const missing = new Set(after.missing.map(({ name }) => name));
-  for (const name of missing) if (!gone.has(name)) texts.push(`${name} is out of reach`);
+  for (const name of missing) if (!gone.has(name)) texts.push(`${name} is unreachable`);
   const known = new Set(before.peers.map(({ name }) => name));
   for (const { name } of after.peers) {
     if (!known.has(name)) texts.push(`${name} has joined`);

@@ -1,4 +1,4 @@
-/** Why the scheduler finds no node, from its words: `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.` */
+/** Why the scheduler cannot be scheduled, from its words: `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.` */
 import type { Pod } from '../../api/types/core-v1.js';
 
 interface Reason {
@@ -16,7 +16,7 @@ const REASONS: readonly Reason[] = [
   {
     sign: /Insufficient ([\w./-]+)/,
     why: ([, resource = ''], pod) => `not enough ${resource} is free${asked(pod, resource)}`,
-    wayOut: 'Lower what it requests, make room on a node, or add a machine.',
+    wayOut: 'Lower its resource requests, free capacity on a node, or add a machine.',
   },
   {
     sign: /were unschedulable/,
@@ -29,38 +29,38 @@ const REASONS: readonly Reason[] = [
       /unreachable|not-ready/.test(key)
         ? 'they do not answer'
         : `they have the taint ${key}, which it does not tolerate`,
-    wayOut: 'Bring the node back, take the taint away, or give the pod a toleration.',
+    wayOut: 'Bring the node back, remove the taint, or give the pod a toleration.',
   },
   {
     sign: /node affinity\/selector|requested node name/,
     why: ({ input }, { spec }) =>
       input.includes('requested node name')
         ? 'it names another one'
-        : `their labels are not those it wants (${
+        : `their labels do not match its node selector (${
             Object.entries(spec?.nodeSelector ?? {})
               .map(([key, value]) => `${key}=${value}`)
               .join(', ') || 'node affinity'
           })`,
-    wayOut: 'Label a node so, or change what the pod selects.',
+    wayOut: 'Label a node, or change the node selector.',
   },
   {
     sign: /free ports/,
-    why: () => 'the port that it wants on the host is taken',
+    why: () => 'its host port is in use',
     wayOut: 'Use a Service instead of a host port, or fewer replicas than nodes.',
   },
   {
     sign: /anti-affinity/,
-    why: () => 'pods that it keeps away from run there',
+    why: () => 'they violate its pod anti-affinity',
     wayOut: 'Add a machine, or prefer the anti-affinity instead of requiring it.',
   },
   {
     sign: /pod affinity/,
-    why: () => 'the pods that it wants to be near do not run there',
+    why: () => 'they do not satisfy its pod affinity',
     wayOut: 'Start those first, or prefer the affinity instead of requiring it.',
   },
   {
     sign: /topology spread/,
-    why: () => 'it would make the spread uneven',
+    why: () => 'they violate its topology spread constraints',
     wayOut: 'Bring back the missing nodes, or allow more skew.',
   },
   {
@@ -70,8 +70,8 @@ const REASONS: readonly Reason[] = [
   },
   {
     sign: /persistent volumes to bind|unbound|persistentvolumeclaim/i,
-    why: () => 'its volume claim has no volume',
-    wayOut: 'Look at the claim: its class may not exist, or be full.',
+    why: () => 'its PersistentVolumeClaim is not bound',
+    wayOut: 'Check the claim: its StorageClass may not exist, or may be out of space.',
   },
 ];
 
@@ -95,7 +95,7 @@ export function placementFinding(message: string, pod: Pod): { readonly why: str
           : `on ${count} of ${all} `;
     return [{ text: where + reason.why(match, pod), wayOut: reason.wayOut }];
   });
-  if (found.length === 0) return { why: message, wayOut: 'Look at the nodes and at what the pod asks for.' };
+  if (found.length === 0) return { why: message, wayOut: 'Check the nodes and the requirements of the pod.' };
   const why = found.map(({ text }) => text).join('; ');
   const ways = [...new Set(found.map(({ wayOut }) => wayOut))];
   return {

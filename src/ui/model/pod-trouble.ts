@@ -28,7 +28,7 @@ export function podTrouble(pod: Pod, warnings: readonly Event[], nowMs: number):
   const scheduled = status?.conditions?.find(({ type }) => type === 'PodScheduled');
   if (scheduled?.status === 'False')
     return {
-      what: 'finds no node',
+      what: 'cannot be scheduled',
       ...placementFinding(scheduled.message ?? '', pod),
       said: scheduled.message,
       sinceMs: timeOf(scheduled.lastTransitionTime),
@@ -49,16 +49,16 @@ function overdue({ metadata, spec }: Pod, nowMs: number): Finding | undefined {
   if (nowMs - dueMs < PATIENCE_MS) return undefined;
   const finalizers = metadata.finalizers ?? [];
   return {
-    what: 'should be gone',
+    what: 'is stuck terminating',
     sinceMs: dueMs,
     tone: 'bad',
     ...(finalizers.length > 0
       ? {
-          why: `Something has still to be done before: ${finalizers.join(', ')}.`,
-          wayOut: 'Look at the controller that put these finalizers there.',
+          why: `It is waiting for finalizers: ${finalizers.join(', ')}.`,
+          wayOut: 'Check the controller that added these finalizers.',
         }
       : {
-          why: `Node ${spec?.nodeName ?? ''} has not said that its containers have ended.`,
+          why: `Node ${spec?.nodeName ?? ''} has not confirmed that its containers have stopped.`,
           wayOut: 'Bring the machine back. If it is certainly off: `kubectl delete pod --force`.',
         }),
   };
@@ -69,14 +69,14 @@ function failed({ status }: Pod): Finding {
   const ended = failure?.state?.terminated;
   if (status?.reason === 'Evicted')
     return {
-      what: 'was put off its node',
-      why: status.message ?? 'The node ran out of something.',
-      wayOut: 'Give it requests that tell what it needs, or make room on the node.',
+      what: 'was evicted',
+      why: status.message ?? 'The node was low on a resource.',
+      wayOut: 'Set its resource requests, or free capacity on the node.',
       tone: 'busy',
     };
   return {
     what: 'has failed',
-    why: ended ? `It ${endText(ended)}.` : (status?.message ?? status?.reason ?? 'Nobody said why.'),
+    why: ended ? `It ${endText(ended)}.` : (status?.message ?? status?.reason ?? 'No reason was reported.'),
     wayOut: ended ? endWayOut(ended) : 'Its events may tell more.',
     said: ended?.message,
     spoke: failure && { container: failure.name, before: false },
@@ -89,8 +89,8 @@ function waits({ name, state, lastState }: ContainerStatus, container: Container
   const { reason = '', message } = state?.waiting ?? {};
   if (IMAGE_REASONS.includes(reason))
     return {
-      what: 'cannot get its image',
-      why: `No registry and no peer gave ${container?.image ?? 'the image'}${reason === 'InvalidImageName' ? ': that is no name of an image' : ''}.`,
+      what: 'cannot pull its image',
+      why: `No registry and no peer gave ${container?.image ?? 'the image'}${reason === 'InvalidImageName' ? ': the image name is invalid' : ''}.`,
       wayOut:
         'Check name and tag. A private registry needs a pull secret; without any registry, `skein image import FILE.tar` brings it.',
       said: message,
@@ -102,7 +102,7 @@ function waits({ name, state, lastState }: ContainerStatus, container: Container
       what: 'cannot be started',
       why: missing
         ? `It needs the ${kind === 'secret' ? 'Secret' : 'ConfigMap'} ${missing}, which does not exist.`
-        : `Container ${name} could not be made.`,
+        : `Container ${name} could not be created.`,
       wayOut: missing
         ? 'Create it: the pod then starts by itself.'
         : 'Check the container’s command, volumes and environment.',
@@ -113,9 +113,9 @@ function waits({ name, state, lastState }: ContainerStatus, container: Container
   if (reason !== 'CrashLoopBackOff') return undefined;
   const end = lastState?.terminated;
   return {
-    what: 'crashes again and again',
+    what: 'is in a crash loop',
     why: end ? `Container ${name} ${endText(end)}.` : `Container ${name} does not stay up.`,
-    wayOut: end ? endWayOut(end) : 'Its last log tells why.',
+    wayOut: end ? endWayOut(end) : 'Check its previous log.',
     said: end?.message,
     spoke: { container: name, before: true },
     sinceMs: timeOf(end?.finishedAt),
@@ -161,13 +161,13 @@ function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: numb
     };
   const mount = last?.reason === 'FailedMount' || last?.reason === 'FailedAttachVolume';
   return {
-    what: mount ? 'waits for a volume' : 'does not get started',
+    what: mount ? 'waits for a volume' : 'is not starting',
     why: mount
       ? 'A volume could not be mounted.'
       : last
         ? 'Its node reports a failure.'
         : 'Its node has not started the containers yet.',
-    wayOut: mount ? 'Check that what the volume names exists.' : 'Look at the node: is its container engine up?',
+    wayOut: mount ? 'Check that what the volume names exists.' : 'Check the container runtime on the node.',
     tone: last ? 'bad' : 'busy',
     ...common,
   };

@@ -93,15 +93,12 @@ function quarantineTrouble({ involvedObject, message, firstTimestamp }: Event): 
 }
 
 const PRESSURES: Readonly<Record<string, readonly [what: string, wayOut: string]>> = {
-  MemoryPressure: ['is short of memory', 'Give pods limits, move some elsewhere, or add memory.'],
-  DiskPressure: ['is short of disk space', 'Remove what is not needed from its disks.'],
-  PIDPressure: ['has too many processes', 'Look for a pod that starts them without end.'],
-  'skein.dev/StoreDamaged': [
-    'found its store damaged',
-    'Look at its disk; what was kept of the store is told by `skein status`.',
-  ],
+  MemoryPressure: ['has memory pressure', 'Give pods limits, move some elsewhere, or add memory.'],
+  DiskPressure: ['has disk pressure', 'Remove what is not needed from its disks.'],
+  PIDPressure: ['has PID pressure', 'Look for a pod that keeps forking.'],
+  'skein.dev/StoreDamaged': ['found its store damaged', 'Check its disk; `skein status` reports what was salvaged.'],
   'skein.dev/Minority': [
-    'is in a part without a majority',
+    'is in a partition without a majority',
     'Bring the missing machines back; gone for good: `skein peer remove NAME`.',
   ],
 };
@@ -115,7 +112,7 @@ function nodeTrouble({ metadata, spec, status }: Node): Finding | undefined {
       why:
         ready?.status === 'Unknown'
           ? 'The machine is off, its agent has stopped, or the network to it is cut. Its pods are replaced elsewhere.'
-          : (ready?.message ?? 'Its agent has not said anything yet.'),
+          : (ready?.message ?? 'Its agent has not reported a status yet.'),
       wayOut: `Bring it back. Gone for good: \`skein peer remove ${metadata.name ?? ''}\`.`,
       said: ready?.message,
       sinceMs: timeOf(ready?.lastTransitionTime),
@@ -141,7 +138,9 @@ function deploymentTrouble({ spec, status }: Deployment): Finding | undefined {
   if (failure)
     return {
       what: 'cannot create its pods',
-      why: /quota/.test(failure.message ?? '') ? 'The quota of its namespace is used up.' : 'The API refuses them.',
+      why: /quota/.test(failure.message ?? '')
+        ? 'The ResourceQuota of its namespace is exceeded.'
+        : 'The API refuses them.',
       wayOut: /quota/.test(failure.message ?? '')
         ? 'Raise the ResourceQuota, or lower the replicas.'
         : 'Change what the message names.',
@@ -154,7 +153,7 @@ function deploymentTrouble({ spec, status }: Deployment): Finding | undefined {
   return {
     what: 'is stuck in its rollout',
     why: `Only ${status?.updatedReplicas ?? 0} of ${spec?.replicas ?? 1} replicas have the new version, and no more came in time.`,
-    wayOut: 'Roll it back, or mend the new version.',
+    wayOut: 'Roll it back, or fix the new version.',
     said: progress.message,
     sinceMs: timeOf(progress.lastTransitionTime),
     tone: 'bad',
@@ -166,11 +165,8 @@ function jobTrouble({ status }: Job): Finding | undefined {
   if (!failure) return undefined;
   return {
     what: 'has failed',
-    why:
-      failure.reason === 'DeadlineExceeded'
-        ? 'It took longer than it may.'
-        : 'Its pods failed more often than it may try.',
-    wayOut: 'Read their logs, mend it, and create it again.',
+    why: failure.reason === 'DeadlineExceeded' ? 'It exceeded its active deadline.' : 'It reached its backoff limit.',
+    wayOut: 'Check the logs of its pods, fix it, and create it again.',
     said: failure.message,
     sinceMs: timeOf(failure.lastTransitionTime),
     tone: 'bad',
@@ -217,7 +213,7 @@ function claimTrouble(
   if (status?.phase === 'Bound' || (status?.phase === 'Pending' && !last)) return undefined;
   return {
     what: status?.phase === 'Lost' ? 'has lost its volume' : 'gets no volume',
-    why: last ? 'No volume could be made for it.' : 'The volume that it was bound to is gone.',
+    why: last ? 'No volume could be provisioned for it.' : 'The volume that it was bound to is gone.',
     wayOut: `Look at its class (${spec?.storageClassName ?? 'the default one'}).`,
     said: last?.message,
     sinceMs: timeOf(metadata.creationTimestamp),

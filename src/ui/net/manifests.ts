@@ -103,7 +103,7 @@ export class Manifests {
         if (!(error instanceof ApiFailure) || error.code !== 409) throw error;
         live = await api.json<KubeObject>(path.replace(/\?.*/, ''));
         if (wantedOf(live) !== wantedOf(seen))
-          throw new Error('somebody else has changed it: look at what changes again', { cause: error });
+          throw new Error('someone else has changed it: review the changes again', { cause: error });
       }
     }
   }

@@ -25,7 +25,7 @@ const SILENT_MS = 4_000;
 /** A request whose peer went away before it answered. */
 export class LostAnswer extends Error {
   constructor(cause: unknown) {
-    super('the peer went away before it answered: look whether it has been done before you try again', { cause });
+    super('the peer went away before it answered: check whether the change was made before you retry', { cause });
   }
 }
 

@@ -30,7 +30,7 @@ export function LastWords({
   }, [namespace, pod, container, before]);
   if (text === '') return null;
   return (
-    <pre class="said" tabIndex={0} aria-label="Its last lines">
+    <pre class="said" tabIndex={0} aria-label="Last log lines">
       {text.split('\n').map(
         (line) =>
           `${spansOf(line)

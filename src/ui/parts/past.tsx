@@ -163,7 +163,7 @@ function Moment({
               router.go('#/apply');
             }}
           >
-            Edit or bring back this state
+            Edit or restore this state
           </button>
         </p>
       )}

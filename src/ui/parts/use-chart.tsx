@@ -14,7 +14,7 @@ export function UseCharts({ of }: { readonly of: string }): JSX.Element | null {
   return (
     <div class="charts">
       <Chart
-        title="Processor"
+        title="CPU"
         now={cpuText(last.cpu)}
         colour="--accent"
         text={cpuText}

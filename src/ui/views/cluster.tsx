@@ -28,7 +28,7 @@ export function Cluster(): JSX.Element {
 function summaryOf({ parts, missing, peers }: ClusterState): string {
   const whole = `${peers.length} peer${peers.length === 1 ? '' : 's'}`;
   if (parts.length > 1) return `${whole} in ${parts.length} parts`;
-  return missing.length > 0 ? `${whole}, ${missing.length} out of reach` : `${whole}, together`;
+  return missing.length > 0 ? `${whole}, ${missing.length} unreachable` : `${whole}, together`;
 }
 
 function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
@@ -38,8 +38,8 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
     <>
       {parts.length > 1 ? (
         <div class="notice" role="alert">
-          <strong>The cluster is in parts.</strong> Each goes on and takes writes. When they find each other again the
-          changes are merged, and <a href="#/conflicts">what was overridden</a> is kept with both values.
+          <strong>The cluster is partitioned.</strong> Each partition accepts writes. When they reconnect, the changes
+          are merged, and <a href="#/conflicts">what was overridden</a> is kept with both values.
         </div>
       ) : undefined}
       {warnings.map((text) => (
@@ -91,11 +91,11 @@ function columnsOf({ parts, missing }: ClusterState): readonly Column<Peer>[] {
       small: 'side',
       cell: ({ name, liveness, sinceMs }) =>
         lost.has(name) ? (
-          <State tone="bad">{`out of reach for ${durationText(sinceMs)}`}</State>
+          <State tone="bad">{`unreachable for ${durationText(sinceMs)}`}</State>
         ) : liveness === 'suspect' ? (
           <State tone="busy">silent</State>
         ) : (
-          <State tone="good">{parts.length > 1 ? `in part ${partOf(name) + 1}` : 'here'}</State>
+          <State tone="good">{parts.length > 1 ? `in partition ${partOf(name) + 1}` : 'here'}</State>
         ),
     },
     { title: 'Does', width: 'minmax(20rem, 3fr)', cell: ({ name }) => rolesOf(name) || <Dim>stands by</Dim> },

@@ -14,7 +14,7 @@ interface Value {
   readonly value?: unknown;
   readonly by?: string;
   readonly time?: string;
-  /** Names of the peers; empty: written before the split. */
+  /** Names of the peers; empty: written before the partition. */
   readonly part: readonly string[];
 }
 
@@ -68,7 +68,8 @@ export function Conflicts(): JSX.Element {
         <div class="empty">
           <p>No merge has overridden anything.</p>
           <p class="quiet">
-            When both sides of a split change one field, the later value stays and the other one is kept here.
+            When both sides of a network partition change one field, the later value stays and the other one is kept
+            here.
           </p>
         </div>
       ) : undefined}
@@ -127,7 +128,7 @@ function Shown({ conflict }: { readonly conflict: Conflict }): JSX.Element {
             {whole ? (
               value.value === undefined ? undefined : (
                 <button type="button" disabled={!documents} onClick={() => bringBack(value.value)}>
-                  Bring it back …
+                  Restore …
                 </button>
               )
             ) : (
@@ -163,7 +164,7 @@ function OneValue({
       <pre tabIndex={0}>{text}</pre>
       <p class="quiet">
         {by ? `by ${by}` : ''} {time ? <time dateTime={time}>{new Date(time).toLocaleString()}</time> : ''}
-        {part.length > 0 ? `, in the part of ${part.join(', ')}` : ', before the split'}
+        {part.length > 0 ? `, in the partition of ${part.join(', ')}` : ', before the partition'}
       </p>
       {children}
     </section>

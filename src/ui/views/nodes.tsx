@@ -73,7 +73,7 @@ const COLUMNS: readonly Column<Row>[] = [
     },
     by: ({ node }) => nodeState(node).text,
   },
-  { title: 'Processor', width: 'minmax(9rem, 1fr)', cell: (row) => <Load row={row} resource="cpu" /> },
+  { title: 'CPU', width: 'minmax(9rem, 1fr)', cell: (row) => <Load row={row} resource="cpu" /> },
   { title: 'Memory', width: 'minmax(11rem, 1.5fr)', cell: (row) => <Load row={row} resource="memory" /> },
   {
     title: 'Pods',
@@ -156,14 +156,14 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
       <Facts
         of={[
           ['Address', addresses?.find(({ type }) => type === 'InternalIP')?.address],
-          ['Processors', String(capacity?.['cpu'] ?? '')],
+          ['CPUs', String(capacity?.['cpu'] ?? '')],
           ['Memory', capacity?.['memory'] === undefined ? undefined : bytesText(bytesOf(String(capacity['memory'])))],
           [
             'Requested',
             `${cpuText(requested(row, 'cpu', cpuOf))} cpu, ${bytesText(requested(row, 'memory', bytesOf))}`,
           ],
           ['System', nodeInfo?.osImage],
-          ['Engine', nodeInfo?.containerRuntimeVersion],
+          ['Container runtime', nodeInfo?.containerRuntimeVersion],
           ['Taints', node.spec?.taints?.map(({ key, effect }) => `${key}:${effect}`).join(', ')],
           ['Age', <Age at={node.metadata.creationTimestamp} />],
         ]}
@@ -188,7 +188,7 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
           },
           { id: 'events', title: 'Events', show: () => <Events of={{ kind: 'Node', namespace: '', name }} /> },
           { id: 'hardware', title: 'Hardware', show: () => <Hardware node={name} /> },
-          { id: 'past', title: 'Past', show: () => <ObjectPast path={pathOf(NODES, '', name)} /> },
+          { id: 'past', title: 'History', show: () => <ObjectPast path={pathOf(NODES, '', name)} /> },
         ]}
       />
     </Detail>
@@ -236,7 +236,7 @@ function Actions({ row }: { readonly row: Row }): JSX.Element {
     const names = (of: readonly Pod[]) => of.map(({ metadata }) => metadata.name).join(', ');
     const text = [
       `It takes no new pods, and ${leaving.length} of its pods are started elsewhere${daemons > 0 ? `; ${daemons} of DaemonSets stay` : ''}.`,
-      ...(lost.length > 0 ? [`Nothing makes these anew: ${names(lost)}.`] : []),
+      ...(lost.length > 0 ? [`No controller will recreate these: ${names(lost)}.`] : []),
       ...(scratch.length > 0 ? [`What these keep in emptyDir volumes is lost: ${names(scratch)}.`] : []),
     ];
     if (!(await dialogue.ask(`Drain ${name}?`, text, 'Drain'))) return;

@@ -15,7 +15,7 @@ export function Now(): JSX.Element {
   return (
     <>
       <header class="page">
-        <h1>{found.length === 0 ? 'Now' : 'What is wrong'}</h1>
+        <h1>{found.length === 0 ? 'Overview' : 'What is wrong'}</h1>
         <span class="count" role="status">
           {found.length === 0 ? '' : found.length}
         </span>

@@ -188,7 +188,7 @@ function OneObject({
   const path = pathOf(kind, namespace, name);
   const text = documents && object ? documents.yamlOf(object) : '';
   const remove = async () => {
-    if (!(await app.dialogue.ask(`Delete ${kind.kind} ${name}?`, ['What belongs to it is deleted, too.'], 'Delete')))
+    if (!(await app.dialogue.ask(`Delete ${kind.kind} ${name}?`, ['Its dependents are deleted too.'], 'Delete')))
       return;
     await app.dialogue.act(`${name} is being deleted`, () => app.api.json(path, { method: 'DELETE' }));
   };
@@ -218,7 +218,7 @@ function OneObject({
         tabs={[
           {
             id: 'now',
-            title: 'Now',
+            title: 'Current',
             show: () =>
               object ? (
                 <pre class="document" tabIndex={0} aria-label="Text">
@@ -228,7 +228,7 @@ function OneObject({
                 <Missing what={`${kind.kind} ${name}`} complete={found.complete.value} />
               ),
           },
-          { id: 'past', title: 'Past', show: () => <ObjectPast path={path} /> },
+          { id: 'past', title: 'History', show: () => <ObjectPast path={path} /> },
           { id: 'events', title: 'Events', show: () => <Events of={{ kind: kind.kind, namespace, name }} /> },
         ]}
       />

@@ -39,7 +39,10 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
   const trouble = podTrouble(pod, byUid(warnings.all.value).get(pod.metadata.uid ?? '') ?? [], app.nowMs.value);
   const remove = async () => {
     const owner = workloadOf(pod);
-    const text = owner.kind === 'Pod' ? 'Nothing makes it anew.' : `${owner.kind} ${owner.name} makes another one.`;
+    const text =
+      owner.kind === 'Pod'
+        ? 'No controller will recreate it.'
+        : `${owner.kind} ${owner.name} will create a replacement.`;
     if (!(await app.dialogue.ask(`Delete pod ${name}?`, [text], 'Delete'))) return;
     await app.dialogue.act(`Pod ${name} is being deleted`, () =>
       app.api.json(pathOf(PODS, namespace, name), { method: 'DELETE' }),
@@ -70,7 +73,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
           { id: 'events', title: 'Events', show: () => <Events of={about} /> },
           { id: 'containers', title: 'Containers', show: () => <Containers pod={pod} /> },
           { id: 'use', title: 'Use', show: () => <PodUse pod={pod} /> },
-          { id: 'past', title: 'Past', show: () => <ObjectPast path={pathOf(PODS, namespace, name)} /> },
+          { id: 'past', title: 'History', show: () => <ObjectPast path={pathOf(PODS, namespace, name)} /> },
         ]}
       />
     </Detail>
@@ -212,7 +215,7 @@ function PodUse({ pod }: { readonly pod: Pod }): JSX.Element {
         <UseCharts of={key} />
       ) : (
         <p class="quiet">
-          <Dim>Its node has not told yet how much it uses.</Dim>
+          <Dim>Its node has not reported its usage yet.</Dim>
         </p>
       )}
       <VolumeUse pod={pod} />

@@ -179,7 +179,7 @@ export function ServicePage({ namespace, name }: { readonly namespace: string; r
         label="About the Service"
         tabs={[
           { id: 'events', title: 'Events', show: () => <Events of={{ kind: 'Service', namespace, name }} /> },
-          { id: 'past', title: 'Past', show: () => <ObjectPast path={pathOf(SERVICES, namespace, name)} /> },
+          { id: 'past', title: 'History', show: () => <ObjectPast path={pathOf(SERVICES, namespace, name)} /> },
         ]}
       />
     </Detail>

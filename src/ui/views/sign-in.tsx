@@ -27,7 +27,7 @@ export function SignIn(): JSX.Element {
     } catch (error) {
       setFailure(
         error instanceof ApiFailure && error.code === 401
-          ? new Error('This token does not count. It may have expired.')
+          ? new Error('This token is not valid. It may have expired.')
           : error,
       );
     } finally {

@@ -82,7 +82,7 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
           { id: 'events', title: 'Events', show: () => <Events of={{ kind, namespace, name }} /> },
           {
             id: 'past',
-            title: 'Past',
+            title: 'History',
             show: () => <ObjectPast path={pathOf(WORKLOAD_KINDS[kind] as KindOf, namespace, name)} />,
           },
         ]}
@@ -179,7 +179,7 @@ function Scale({ object, replicas }: { readonly object: WorkloadObject; readonly
   const submit = async (event: Event) => {
     event.preventDefault();
     const name = object.metadata.name ?? '';
-    const text = ['All its pods are ended, and nothing answers any more.'];
+    const text = ['All its pods will be stopped.'];
     if (wanted === 0 && !(await app.dialogue.ask(`Scale ${name} to 0?`, text, 'Scale to 0'))) return;
     if (await app.dialogue.act(`${name} is scaled to ${wanted}`, () => scale(app, object, wanted))) setTyped(undefined);
   };
@@ -210,7 +210,7 @@ function Versions({ object }: { readonly object: WorkloadObject }): JSX.Element 
     [object.kind, uid, sets, revisions],
   );
   const [current] = versions;
-  if (!current) return <div class="empty">No version is remembered.</div>;
+  if (!current) return <div class="empty">There is no rollout history.</div>;
   return (
     <ol class="versions">
       {versions.map((version, i) => (

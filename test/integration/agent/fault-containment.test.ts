@@ -204,13 +204,13 @@ describe('fault containment on one peer', function () {
     const restarts = await cluster.restarts();
 
     await first.stop();
-    const roles = await cluster.count('took a role');
+    const roles = await cluster.count('acquired a role');
     await first.start(MAIN, '--safe-mode');
     await expectQuarantined(cluster, 'shop', 'Deployment');
     await api.call('POST', deployments('shop'), deployment('good'));
     assert.match(await first.skein(MAIN, 'status'), /peer-1 is in safe mode/);
     await first.stop();
-    assert.deepEqual(await cluster.count('took a role'), roles);
+    assert.deepEqual(await cluster.count('acquired a role'), roles);
 
     await first.start(MAIN);
     await rolledOut(api, 'shop', 'good');

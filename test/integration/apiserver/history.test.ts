@@ -273,9 +273,9 @@ describe('the history of objects', () => {
     const wide = await cli('conflicts deploy/web -n other -o wide');
     assert.match(wide.out, /^other +deployment\.apps\/web .*"x{60}"\} +kubectl \S+ n3 +helm \S+ n1,n2 +\S+Z\n$/m);
     assert.doesNotMatch(wide.out, /configmap/);
-    assert.match((await cli('conflicts -n nowhere')).out, /^No conflicts/);
+    assert.match((await cli('conflicts -n nowhere')).out, /^No merge conflicts/);
     assert.equal((JSON.parse((await cli('conflicts --since 1h -o json')).out) as { items: [] }).items.length, 2);
-    assert.match((await cli('conflicts --since soon')).err, /"soon" is no duration such as 2h/);
+    assert.match((await cli('conflicts --since soon')).err, /"soon" is not a duration such as 2h/);
     assert.equal((await ask(`${CONFLICTS}?since=soon`)).code, 400);
     const MINE = `${CONFLICTS}${MAPS}`;
     const codes = [CONFLICTS, MINE, `${MINE}/m`, `${MINE}/other`].map(

@@ -22,7 +22,9 @@ describe('what a peer says of the cluster', () => {
     const replica = { view: { voters: [] }, position: { head: { revision: 1 } } } as unknown as Replica;
     const { warnings } = describeStatus('id', replica, { membership, transport: { refusals: () => [] } }, 0, []);
     const of = (name: string) => warnings.filter((text) => text.startsWith(`peer ${name} `));
-    assert.deepEqual(of('c'), ['peer c is silent, but its machine answers: its pods stay there for now']);
-    assert.deepEqual(of('d'), ['peer d is not in reach: if it lives, it may take writes of its own (a split)']);
+    assert.deepEqual(of('c'), ['peer c is unresponsive, but its machine answers: its pods stay there for now']);
+    assert.deepEqual(of('d'), [
+      'peer d is unreachable: if it is running, it may be accepting writes (a network partition)',
+    ]);
   });
 });

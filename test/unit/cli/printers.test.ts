@@ -226,7 +226,7 @@ Warning: peer c is not in reach
   it('says that a peer has found no component', () => {
     const text = statusText({ ...status, view: null, leader: null, warnings: [] });
     assert.match(text, /Sequencer: {4}<none>\n/);
-    assert.match(text, /Component: {4}none: this peer has not found its place yet\n/);
+    assert.match(text, /Component: {4}none: this peer has no sequencer yet\n/);
     assert.doesNotMatch(text, /ROLE|Warning/);
   });
 });

@@ -25,36 +25,36 @@ Options:
   -h, --help      Show help
 
 Commands:
-  install         Make this machine a peer, as a service
-  check           Look whether this machine can be a peer
-  agent           Run this machine as a peer of the cluster
+  install         Install the agent as a systemd service
+  check           Run preflight checks
+  agent           Run the agent in the foreground
   ui              Open the dashboard, signed in
-  token           Create, list and revoke tokens for joining
+  token           Create, list and revoke join tokens
   peer            List and remove registered peers
   kubeconfig      Print the kubeconfig of the administrator
   status          Show peers, roles and the state of the cluster
   image           Make container images available to every node
-  apply           Create or change objects from manifests
+  apply           Create or update objects from manifests
   get             Show objects
   describe        Show one or more objects in detail
   history         Show who changed which fields of an object
-  conflicts       Show what merges after splits overrode, with both values
-  diff            Show what changed of an object since then
-  chaos           Strike peers, one at a time, and report how the cluster takes it
-  backup          Save all objects of the cluster to a file
-  restore         Make a data directory out of a backup
-  volume          Save and load the files of claims
-  store           Check and print the store of a stopped agent
+  conflicts       Show merge conflicts from network partitions, with both values
+  diff            Show how an object changed since a revision or time
+  chaos           Inject faults into peers and report how the cluster responds
+  backup          Back up all objects of the cluster to a file
+  restore         Restore a backup into a data directory
+  volume          Back up and restore the data of volumes
+  store           Verify, dump or encrypt the store of a stopped agent
   logs            Print the logs of a container
   exec            Run a command in a container
   scale           Set the number of replicas
-  rollout         Follow or start a change of pods
+  rollout         Manage a rollout
   delete          Delete objects
-  reset           Make this machine leave its cluster, and delete its data
-  uninstall       Take skein off this machine
-  upgrade         Bring another build to all peers, one after the other
-  cluster         Make whole clusters on this machine, for trying and for tests
-  completion      Print the completion for a shell
+  reset           Leave the cluster and delete the data on this machine
+  uninstall       Remove skein from this machine
+  upgrade         Upgrade all peers, one at a time
+  cluster         Run local clusters for development and tests
+  completion      Print a shell completion script
   version         Print the versions of client and server
   help [command]  Show help for a command
 `,
@@ -71,21 +71,21 @@ Print the logs of a container: \`skein logs web-0\`, \`skein logs -f deploy/web 
 by time, also of pods that are gone: \`skein logs -l app=web --since 1h\`.
 
 Arguments:
-  pod|type/name            A pod, or something that has pods (the first of them is taken)
+  pod|type/name            A pod, or a workload whose first pod is used
   container                The same as -c
 
 Options:
-  --kubeconfig <file>      Server and credentials; else $KUBECONFIG, the data directory, ~/.kube/config
-  --context <name>         Context of the kubeconfig instead of its current one
-  -s, --server <url>       Server instead of the one in the kubeconfig
+  --kubeconfig <file>      Kubeconfig file (default: $KUBECONFIG, then the data directory, then ~/.kube/config)
+  --context <name>         Kubeconfig context to use
+  -s, --server <url>       API server URL, overriding the kubeconfig
   --data-dir <dir>         Data directory of the agent on this machine (default: /var/lib/skein; SKEIN_DATA_DIR)
-  -n, --namespace <name>   Namespace; the one of the kubeconfig unless told
-  -c, --container <name>   Which container; the first unless told
+  -n, --namespace <name>   Namespace (default: from the kubeconfig)
+  -c, --container <name>   Container name (default: the first)
   -l, --selector <labels>  All pods with these labels, merged by time
   -A, --all-namespaces     With --selector: in every namespace
-  -f, --follow             Go on as the log grows
-  -p, --previous           Of the container before its last restart
-  --timestamps             With the time of each line
+  -f, --follow             Stream new log lines
+  -p, --previous           Logs of the previous run of the container
+  --timestamps             Prefix each line with its timestamp
   --tail <lines>           Only the last lines; -1 is all (default: "-1")
   --since <duration>       Only lines newer than this, such as 10s or 5m
   -h, --help               Show help
@@ -118,10 +118,14 @@ Options:
       assert.ok(text.includes(`${description} (`), `no doc for ${key}`);
       assert.ok(text.includes(`${environmentName(key)})`), `no variable for ${key}`);
     }
-    assert.ok(text.includes('--data-dir <dir> Directory for the store, keys, pod files and volumes (default: /var/lib/skein; SKEIN_DATA_DIR)'));
     assert.ok(
       text.includes(
-        '--runtime <docker|containerd|process|fake> What runs containers; containerd without Docker Engine starts them faster (default: docker; SKEIN_RUNTIME)',
+        '--data-dir <dir> Directory for the store, keys, pod files and volumes (default: /var/lib/skein; SKEIN_DATA_DIR)',
+      ),
+    );
+    assert.ok(
+      text.includes(
+        '--runtime <docker|containerd|process|fake> Container runtime; containerd starts containers faster than Docker Engine (default: docker; SKEIN_RUNTIME)',
       ),
     );
     assert.ok(text.includes('--api-port <n> TCP port of the Kubernetes API (HTTPS) (default: 6443; SKEIN_API_PORT)'));

@@ -114,7 +114,7 @@ describe('a backup', () => {
       read(Buffer.from('skein backup 2\nwhatever')),
       /the backup has format 2, this version reads format 1/,
     );
-    await assert.rejects(read(Buffer.from('apiVersion: v1\nkind: List\n')), /this is no backup of skein/);
+    await assert.rejects(read(Buffer.from('apiVersion: v1\nkind: List\n')), /this is not a skein backup/);
   });
 });
 

@@ -149,9 +149,9 @@ describe('the state of a cluster', () => {
       split.parts.map(({ members }) => members),
       [['h1', 'h2'], ['h3']],
     );
-    assert.deepEqual(changesBetween(whole, lost), ['h3 is out of reach']);
+    assert.deepEqual(changesBetween(whole, lost), ['h3 is unreachable']);
     assert.deepEqual(changesBetween(lost, split), ['The cluster is in 2 parts: h1, h2 | h3', 'h3 is back']);
-    assert.deepEqual(changesBetween(split, whole), ['The parts have found each other again and are merged']);
+    assert.deepEqual(changesBetween(split, whole), ['The partitions have reconnected and merged']);
   });
 
   it('does not take what a peer has not heard yet for a split', () => {

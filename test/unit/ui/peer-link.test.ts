@@ -107,7 +107,7 @@ describe('a change of a whole object', () => {
     const { steps } = await manifests.rehearse([object], 'default', false);
     state.live = { ...state.live, data: { tea: 'white' } };
     state.resourceVersion++;
-    await assert.rejects(manifests.apply(steps, true), /somebody else has changed it/);
+    await assert.rejects(manifests.apply(steps, true), /someone else has changed it/);
     assert.deepEqual(state.live.data, { tea: 'white' });
   });
 });

@@ -37,13 +37,13 @@ const pending = (message: string): PodStatus => ({
 });
 
 describe('what is wrong with a pod', () => {
-  it('finds no node: says what each node lacks', () => {
+  it('cannot be scheduled: says what each node lacks', () => {
     const text = said(
       pending('0/3 nodes are available: 2 Insufficient cpu, 1 node(s) were unschedulable. preemption: 0/3 nodes'),
     );
     assert.match(
       text ?? '',
-      /^finds no node: On 2 of 3 not enough cpu is free; it asks for 4; on 1 of 3 they are cordoned\./,
+      /^cannot be scheduled: On 2 of 3 not enough cpu is free; it asks for 4; on 1 of 3 they are cordoned\./,
     );
     assert.match(text ?? '', /add a machine\. Or: Uncordon a node\.$/);
   });
@@ -58,17 +58,14 @@ describe('what is wrong with a pod', () => {
 
   it('has no image, no configuration, no memory', () => {
     const waits = (reason: string, message = '') => container({ waiting: { reason, message } });
-    assert.match(said(waits('ImagePullBackOff')) ?? '', /cannot get its image: .*shop\/web:9/);
+    assert.match(said(waits('ImagePullBackOff')) ?? '', /cannot pull its image: .*shop\/web:9/);
     assert.match(
       said(waits('CreateContainerConfigError', 'configmap "settings" not found')) ?? '',
       /needs the ConfigMap settings, which does not exist/,
     );
     const killed = { terminated: { exitCode: 137, reason: 'OOMKilled', finishedAt: ago(20) } };
     const crash = said(container({ waiting: { reason: 'CrashLoopBackOff' } }, killed, 4));
-    assert.match(
-      crash ?? '',
-      /crashes again and again: Container app used more memory than its limit.*Raise its memory limit/,
-    );
+    assert.match(crash ?? '', /is in a crash loop: Container app exceeded its memory limit.*Raise its memory limit/);
     const missing = { terminated: { exitCode: 127, finishedAt: ago(20) } };
     assert.match(
       said(container({ waiting: { reason: 'CrashLoopBackOff' } }, missing, 4)) ?? '',
@@ -86,7 +83,7 @@ describe('what is wrong with a pod', () => {
     assert.match(said(running(60)) ?? '', /runs, but is not ready/);
   });
 
-  it('should be gone, and is not', () => {
+  it('is stuck terminating, and is not', () => {
     const status: PodStatus = { phase: 'Running' };
     assert.equal(podTrouble(pod('web', status, { deletionTimestamp: ago(5) }), [], NOW), undefined);
     const left = podTrouble(pod('web', status, { deletionTimestamp: ago(90), finalizers: ['shop/backup'] }), [], NOW);
@@ -121,7 +118,7 @@ describe('what is wrong in a cluster', () => {
     const found = troubles({ ...none, nodes, pods }, NOW);
     assert.deepEqual(
       found.map(({ about, what }) => `${about.name} ${what}`),
-      ['h2 does not answer', 'web cannot get its image'],
+      ['h2 does not answer', 'web cannot pull its image'],
     );
   });
 

@@ -158,7 +158,7 @@ export class PathHandler {
     return sendObject(request, response, 200, document, plainFormat(request.headers.accept));
   }
 
-  /** Discovery answers from what is here when no sequencer is in reach. */
+  /** Discovery answers from what is here when no sequencer is reachable. */
   private async upToDate(): Promise<void> {
     await this.deps.fresh?.().catch(() => undefined);
   }

@@ -9,7 +9,7 @@ describe('skein chaos', function () {
     assert.deepEqual(await skein(['chaos']), {
       code: 2,
       out: '',
-      err: 'error: say what is to happen: --kill-peer, --cut-peer or --pause-peer\n',
+      err: 'error: choose a fault: --kill-peer, --cut-peer or --pause-peer\n',
     });
   });
 

@@ -41,7 +41,7 @@ describe('the report of skein chaos', () => {
 
 300 writes acknowledged, 2 failed, 1 lost; longest time without one through the other peers: 1.25 s
 Lost: at h1, field h2: nothing is there; acknowledged were h2:7
-The peers are not whole: h2 did not answer
+The cluster did not recover: h2 did not answer
 `,
     );
     assert.equal(hasPassed(report), false);

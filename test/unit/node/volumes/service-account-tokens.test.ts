@@ -79,13 +79,13 @@ describe('tokens of projected volumes', () => {
 
   it('makes do with an old token that still counts while nobody issues new ones', async () => {
     const old = made(3600);
-    failure = new Error('no sequencer is in reach');
+    failure = new Error('no sequencer is reachable');
     await clock.advance(3500_000);
     assert.equal(await tokens.token(POD, WANTED, old), old);
     assert.equal(requests.length, 1);
     await clock.advance(200_000);
-    await assert.rejects(tokens.token(POD, WANTED, old), /no sequencer is in reach/);
-    await assert.rejects(tokens.token(POD, WANTED, undefined), /no sequencer is in reach/);
+    await assert.rejects(tokens.token(POD, WANTED, old), /no sequencer is reachable/);
+    await assert.rejects(tokens.token(POD, WANTED, undefined), /no sequencer is reachable/);
   });
 
   it('trusts no file that is not the token asked for', async () => {
