@@ -5,19 +5,20 @@
 import { rfc3339 } from '../../../../base/clock.js';
 import { errorText } from '../../../../base/log.js';
 import { isAlreadyExists, isNotFound } from '../../../../api/errors.js';
-import { GATEWAYCLASSES, GATEWAYS } from '../../../../api/gateway/resources.js';
+import { GATEWAYCLASSES, GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../../../api/gateway/resources.js';
 import { isServed } from '../../../../api/ingress-class.js';
 import { keyOf, type KubeObject } from '../../../../api/object.js';
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../../api/resource.js';
 import type { ConfigMap, Node, Secret } from '../../../../api/types/core-v1.js';
-import type { Gateway, GatewayClass } from '../../../../api/types/gateway-v1.js';
+import type { AnyRoute, Gateway, GatewayClass } from '../../../../api/types/gateway-v1.js';
 import type { Ingress, IngressClass } from '../../../../api/types/networking-v1.js';
 import { Controller, type ReconcileResult } from '../../../../client/controller.js';
 import type { SharedDeps } from '../../deps.js';
 import { stateOf } from '../../loadbalancer/nodes.js';
 import { attemptKey, ATTEMPTS_NAME, readAttempt } from './attempts.js';
-import { delayMs, due, ISSUED, ISSUER, type Attempt } from './due.js';
-import type { AcmeIssuer, Issued, Publish } from './issuer.js';
+import { delayMs, due, ISSUED, ISSUER, MAX_WAIT_MS, retryAfterMs, type Attempt } from './due.js';
+import { hostOwners } from './host-owners.js';
+import { RateLimitedError, type AcmeIssuer, type Issued, type Publish, type RenewalWindow } from './issuer.js';
 import { ACME_NAME, ACME_NAMESPACE, readSettings } from './settings.js';
 import { gatewayUsers, ingressUsers } from './users.js';
 import { wantedCertificates, type Wanted, type WantedCertificate } from './wanted.js';
@@ -51,22 +52,25 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
   const classes = deps.informers.of<IngressClass>(INGRESSCLASSES);
   const gateways = deps.informers.of<Gateway>(GATEWAYS);
   const gatewayClasses = deps.informers.of<GatewayClass>(GATEWAYCLASSES);
+  const routes = [HTTPROUTES, GRPCROUTES, TLSROUTES].map((resource) => deps.informers.of<AnyRoute>(resource));
   const secrets = deps.informers.of<Secret>(SECRETS);
   const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
   const nodes = deps.informers.of<Node>(NODES);
   const events = deps.events('certificate-controller');
   const told = new Set<string>();
   let known: ReadonlySet<string> = new Set();
+  const windows = new Map<string, { certificate: string; askedMs: number; window: RenewalWindow | undefined }>();
   let account: Promise<string> | undefined;
   const controller = new Controller(deps, {
     name: 'acme',
     workers: WORKERS,
-    waitFor: [ingresses, classes, gateways, gatewayClasses, secrets, maps, nodes],
+    waitFor: [ingresses, classes, gateways, gatewayClasses, ...routes.slice(0, 1), secrets, maps, nodes],
     reconcile,
   });
   const wakeAll = () => {
     const { certificates, problems } = wanted();
     known = new Set(certificates.keys());
+    for (const key of windows.keys()) if (!known.has(key)) windows.delete(key);
     for (const key of known) controller.queue.add(key);
     for (const { object, message } of problems) tellOnce(object, message);
   };
@@ -79,6 +83,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
   for (const informer of [ingresses, classes, gateways, gatewayClasses] as unknown as (typeof ingresses)[]) {
     informer.addHandler({ onUpsert: wakeAll, onDelete: wakeAll });
   }
+  for (const informer of routes) informer.addHandler({ onDelete: wakeAll });
   secrets.addHandler({ onUpsert: wakeOne, onDelete: wakeOne });
   maps.addHandler({
     onUpsert: ({ metadata }) =>
@@ -88,10 +93,42 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
   function wanted(): Wanted {
     const served = classes.list();
     const servedIngresses = ingresses.list().filter((ingress) => isServed(ingress, served));
-    return wantedCertificates([
-      ...servedIngresses.flatMap(ingressUsers),
-      ...gateways.list().flatMap((gateway) => gatewayUsers(gateway, gatewayClasses.list())),
-    ]);
+    return wantedCertificates(
+      [
+        ...servedIngresses.flatMap(ingressUsers),
+        ...gateways.list().flatMap((gateway) => gatewayUsers(gateway, gatewayClasses.list())),
+      ],
+      hostOwners(
+        servedIngresses,
+        gateways.list(),
+        routes.flatMap((informer) => informer.list()),
+      ),
+    );
+  }
+
+  /** The certificate in a Secret that this controller got from the same server. */
+  function ownCertificate({ namespace, secretName }: WantedCertificate, server: string): string | undefined {
+    const secret = secrets.get(namespace, secretName);
+    if (secret?.metadata.annotations?.[ISSUER] !== server) return undefined;
+    return Buffer.from(secret.data?.['tls.crt'] ?? '', 'base64').toString('utf8');
+  }
+
+  /** Asked at most every six hours. Without an answer, the certificate's age decides. */
+  async function renewalWindow(
+    key: string,
+    certificate: string | undefined,
+    settings: ReturnType<typeof readSettings>,
+  ) {
+    if (certificate === undefined) return undefined;
+    const last = windows.get(key);
+    if (last?.certificate === certificate && clock.monotonicMs() - last.askedMs < MAX_WAIT_MS) return last.window;
+    const askedMs = clock.monotonicMs();
+    const window = await options.issuer.renewalWindow(settings, certificate).catch((error: unknown) => {
+      deps.log.warn('could not get renewal information from the ACME server', { secret: key, error: errorText(error) });
+      return undefined;
+    });
+    windows.set(key, { certificate, askedMs, window });
+    return window;
   }
 
   function settingsFor(certificate: WantedCertificate): ReturnType<typeof readSettings> | undefined {
@@ -108,8 +145,9 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     const settings = certificate && settingsFor(certificate);
     if (!settings) return undefined;
     const { namespace, secretName } = certificate;
+    const window = await renewalWindow(key, ownCertificate(certificate, settings.server), settings);
     const decide = (secret: Secret | undefined, attempts: ConfigMap | undefined) =>
-      due(certificate, settings.server, secret, readAttempt(attempts, key), clock.nowMs());
+      due(certificate, settings.server, secret, readAttempt(attempts, key), clock.nowMs(), window);
     let decision = decide(secrets.get(namespace, secretName), maps.get(ACME_NAMESPACE, ATTEMPTS_NAME));
     if (decision.act === 'ask') {
       // The cache may not show yet what was done a moment ago, and issuers count.
@@ -133,12 +171,18 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     const tell = (type: 'Normal' | 'Warning', reason: string, message: string) =>
       owners.forEach((owner) => events.event(owner, type, reason, message));
     const tokens: string[] = [];
+    const renewed = windows.get(`${namespace}/${secretName}`);
     try {
       const accountKey = settings.accountKey ?? (await (account ??= makeAccount()));
-      const issued = await options.issuer.issue({ ...settings, accountKey }, hosts, async (answers) => {
-        tokens.push(...answers.keys());
-        await publish(answers);
-      });
+      const issued = await options.issuer.issue(
+        { ...settings, accountKey },
+        hosts,
+        async (answers) => {
+          tokens.push(...answers.keys());
+          await publish(answers);
+        },
+        renewed?.window && renewed.certificate,
+      );
       await putSecret(certificate, settings.server, issued);
       if (before) await putData(ATTEMPTS_NAME, { [key]: null });
       tell('Normal', 'CertificateIssued', `Secret ${secretName} holds a certificate for ${hosts.join(', ')}`);
@@ -146,12 +190,14 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     } catch (error) {
       account = undefined;
       const failures = (before && String(before.hosts) === String(hosts) ? before.failures : 0) + 1;
-      const next = rfc3339(clock.nowMs() + delayMs(failures));
+      const requestedMs = error instanceof RateLimitedError ? retryAfterMs(error.retryAfter, clock.nowMs()) : 0;
+      const waitMs = Math.max(delayMs(failures), requestedMs);
+      const next = rfc3339(clock.nowMs() + waitMs);
       const message = errorText(error);
       const failed: Attempt = { hosts, server: settings.server, failures, next, message };
       await putData(ATTEMPTS_NAME, { [key]: JSON.stringify(failed) });
       tell('Warning', 'CertificateNotIssued', `${message} (next attempt at ${next})`);
-      return { requeueAfterMs: delayMs(failures) };
+      return { requeueAfterMs: waitMs };
     } finally {
       if (tokens.length > 0) await putData(CHALLENGES_NAME, Object.fromEntries(tokens.map((token) => [token, null])));
     }

@@ -1,6 +1,10 @@
-/** When a certificate is to be asked for: once it is missing, does not fit, or has lived two thirds of its time, and never faster than issuers allow. Pure. */
+/**
+ * When to order a certificate: once it is missing, lacks a host, has lived two thirds of its time or is due by the server's renewal
+ * information (ARI), and never sooner than the server's rate limits allow. Pure.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { Secret } from '../../../../api/types/core-v1.js';
+import type { RenewalWindow } from './issuer.js';
 import type { WantedCertificate } from './wanted.js';
 
 /** On Secrets that are written here: by which issuer. Others are nobody's to replace. */
@@ -29,7 +33,9 @@ const DELAYS_MIN = [2, 10, 20, 30, 60, 120, 240, 480, 720] as const;
 /** A certificate that looks old at once is the fault of somebody's clock: the issuer is not asked all the time for that. */
 const MIN_LIFE_MS = 12 * 60 * MINUTE_MS;
 /** Looked at again at least so often: a clock may have been set. */
-const MAX_WAIT_MS = 6 * 60 * MINUTE_MS;
+export const MAX_WAIT_MS = 6 * 60 * MINUTE_MS;
+/** Let's Encrypt's longest limit lasts a week. */
+const MAX_RETRY_AFTER_MS = 8 * 24 * 60 * MINUTE_MS;
 
 export function due(
   wanted: WantedCertificate,
@@ -37,10 +43,11 @@ export function due(
   secret: Secret | undefined,
   attempt: Attempt | undefined,
   nowMs: number,
+  suggested?: RenewalWindow,
 ): Due {
   const issuer = secret?.metadata.annotations?.[ISSUER];
   if (secret && issuer === undefined) return { act: 'leave' };
-  const renewMs = issuer === server ? renewalOf(secret, wanted.hosts) : undefined;
+  const renewMs = issuer === server ? renewalOf(secret, wanted.hosts, suggested) : undefined;
   const issuedMs = Date.parse(secret?.metadata.annotations?.[ISSUED] ?? '');
   const early = issuedMs <= nowMs && nowMs < issuedMs + MIN_LIFE_MS;
   if (renewMs !== undefined && (renewMs > nowMs || early)) {
@@ -49,7 +56,7 @@ export function due(
   const same = attempt?.server === server && String(attempt.hosts) === String(wanted.hosts);
   const nextMs = same ? Date.parse(attempt.next) : 0;
   // Further away than any delay: the clock was set back.
-  return nextMs > nowMs && nextMs - nowMs <= delayMs(DELAYS_MIN.length) ? wait(nextMs - nowMs) : { act: 'ask' };
+  return nextMs > nowMs && nextMs - nowMs <= MAX_RETRY_AFTER_MS ? wait(nextMs - nowMs) : { act: 'ask' };
 }
 
 const wait = (ms: number): Due => ({ act: 'wait', ms: Math.min(ms, MAX_WAIT_MS) });
@@ -57,13 +64,28 @@ const wait = (ms: number): Due => ({ act: 'wait', ms: Math.min(ms, MAX_WAIT_MS) 
 export const delayMs = (failures: number) =>
   (DELAYS_MIN[Math.min(failures, DELAYS_MIN.length) - 1] ?? DELAYS_MIN[0]) * MINUTE_MS;
 
-/** When two thirds of its life are over; undefined when it does not hold for these hosts. */
-function renewalOf(secret: Secret | undefined, hosts: readonly string[]): number | undefined {
+/** The delay that a `Retry-After` header asks for: seconds, or an HTTP date. */
+export function retryAfterMs(header: string, nowMs: number): number {
+  const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - nowMs;
+  return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
+}
+
+/** Undefined if the certificate is not valid for these hosts. */
+function renewalOf(
+  secret: Secret | undefined,
+  hosts: readonly string[],
+  suggested: RenewalWindow | undefined,
+): number | undefined {
   try {
     const certificate = new X509Certificate(Buffer.from(secret?.data?.['tls.crt'] ?? '', 'base64'));
     if (hosts.some((host) => certificate.checkHost(host, { subject: 'never' }) === undefined)) return undefined;
     const [from, until] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
-    return from + ((until - from) * 2) / 3;
+    const byAge = from + ((until - from) * 2) / 3;
+    if (!suggested) return byAge;
+    // Serial numbers are random, so renewals spread over the window, and every peer picks the same moment.
+    const position = Number.parseInt(certificate.serialNumber.slice(-2), 16) / 256;
+    const moment = suggested.startMs + (suggested.endMs - suggested.startMs) * position;
+    return moment < until ? moment : byAge;
   } catch {
     return undefined;
   }

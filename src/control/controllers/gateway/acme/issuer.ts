@@ -27,7 +27,30 @@ export interface Issued {
 
 export interface AcmeIssuer {
   newAccountKey(): Promise<string>;
-  issue(settings: IssuerSettings, hosts: readonly string[], publish: Publish): Promise<Issued>;
+  /** `replaces` is the certificate that is renewed, in PEM. Throws {@link RateLimitedError} when the server asks to wait. */
+  issue(settings: IssuerSettings, hosts: readonly string[], publish: Publish, replaces?: string): Promise<Issued>;
+  /** When the server wants a certificate renewed (RFC 9773); undefined if it does not offer that. */
+  renewalWindow(
+    settings: Pick<IssuerSettings, 'server' | 'ca'>,
+    certificate: string,
+  ): Promise<RenewalWindow | undefined>;
+}
+
+export interface RenewalWindow {
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+export class RateLimitedError extends Error {
+  readonly code = 'ERR_ACME_RATE_LIMITED';
+
+  constructor(
+    message: string,
+    /** The `Retry-After` header: seconds or an HTTP date. */
+    readonly retryAfter: string,
+  ) {
+    super(message);
+  }
 }
 
 const TIMEOUT_MS = 30_000;
@@ -39,10 +62,19 @@ export const acmeIssuer: AcmeIssuer = {
     return String(await crypto.createPrivateEcdsaKey());
   },
 
-  async issue({ server, email, ca, binding, accountKey }, hosts, publish) {
-    const { Client: AcmeClient, crypto, axios } = await load();
-    axios.defaults.timeout = TIMEOUT_MS;
-    axios.defaults.httpsAgent = ca === undefined ? undefined : new Agent({ ca: [...rootCertificates, ca] });
+  async renewalWindow({ server, ca }, certificate) {
+    const { axios } = await loadFor(ca);
+    const { renewalInfo } = (await axios.get<{ renewalInfo?: unknown }>(server)).data;
+    const id = await certificateId(certificate);
+    if (typeof renewalInfo !== 'string' || id === undefined) return undefined;
+    const url = `${renewalInfo.replace(/\/$/, '')}/${id}`;
+    const { suggestedWindow } = (await axios.get<{ suggestedWindow?: { start?: string; end?: string } }>(url)).data;
+    const [startMs, endMs] = [Date.parse(suggestedWindow?.start ?? ''), Date.parse(suggestedWindow?.end ?? '')];
+    return startMs <= endMs ? { startMs, endMs } : undefined;
+  },
+
+  async issue({ server, email, ca, binding, accountKey }, hosts, publish, replaces) {
+    const { Client: AcmeClient, crypto, axios } = await loadFor(ca);
     const client = new AcmeClient({
       directoryUrl: server,
       accountKey,
@@ -50,11 +82,11 @@ export const acmeIssuer: AcmeIssuer = {
       ...(binding ? { externalAccountBinding: binding } : {}),
     });
     await register(client, axios, email === undefined ? [] : [`mailto:${email}`]);
-    const order = await client.createOrder({ identifiers: hosts.map((value) => ({ type: 'dns', value })) });
+    const order = await createOrder(client, hosts, replaces === undefined ? undefined : await certificateId(replaces));
     const open = (await client.getAuthorizations(order)).filter(({ status }) => status !== 'valid');
     const challenges = open.map(({ identifier, challenges: offered }): Challenge => {
       const found = offered.find(({ type }) => type === 'http-01');
-      if (!found) throw new Error(`the issuer offers no HTTP-01 challenge for ${identifier.value}`);
+      if (!found) throw new Error(`the ACME server offers no HTTP-01 challenge for ${identifier.value}`);
       return found;
     });
     const answers = await Promise.all(
@@ -74,6 +106,28 @@ export const acmeIssuer: AcmeIssuer = {
     return { certificate: await client.getCertificate(final), key: String(key) };
   },
 };
+
+/** An order that names the certificate it replaces is exempt from rate limits. The server may refuse that, for example for another account. */
+async function createOrder(client: Client, hosts: readonly string[], replaces: string | undefined) {
+  const order = { identifiers: hosts.map((value) => ({ type: 'dns', value })) };
+  if (replaces === undefined) return client.createOrder(order);
+  const renewal = { ...order, replaces };
+  return client.createOrder(renewal).catch((error: unknown) => {
+    if (error instanceof RateLimitedError) throw error;
+    return client.createOrder(order);
+  });
+}
+
+/** The authority's key identifier and the DER bytes of the serial number (RFC 9773, 4.1). */
+async function certificateId(pem: string): Promise<string | undefined> {
+  await import('reflect-metadata');
+  const { AuthorityKeyIdentifierExtension, X509Certificate } = await import('@peculiar/x509');
+  const certificate = new X509Certificate(pem);
+  const keyId = certificate.getExtension(AuthorityKeyIdentifierExtension)?.keyId;
+  if (keyId === undefined) return undefined;
+  const serial = certificate.serialNumber.replace(/^(?=[89a-f])/i, '00');
+  return [keyId, serial].map((hex) => Buffer.from(hex, 'hex').toString('base64url')).join('.');
+}
 
 /** An account that is there is only changed where it differs: issuers refuse changes that are none. */
 async function register(client: Client, http: Http, contact: string[]): Promise<void> {
@@ -107,3 +161,39 @@ async function existingAccount(client: Client, { interceptors }: Http) {
 
 /** Loaded when the first certificate is asked for: most clusters never do. */
 const load = async () => (await import('acme-client')).default;
+
+let configured = false;
+
+async function loadFor(ca: string | undefined) {
+  const library = await load();
+  const { axios } = library;
+  axios.defaults.httpsAgent = ca === undefined ? undefined : new Agent({ ca: [...rootCertificates, ca] });
+  if (configured) return library;
+  configured = true;
+  axios.defaults.timeout = TIMEOUT_MS;
+  // Otherwise the library silently sleeps through `Retry-After`, which can be days. The controller schedules retries.
+  Object.assign((axios.defaults as { acmeSettings?: object }).acmeSettings ?? {}, { retryMaxAttempts: 0 });
+  const rejectIfLimited = (response: AxiosResponse | undefined) => {
+    const retryAfter: unknown = response?.headers['retry-after'];
+    if (!response || ![429, 503].includes(response.status) || typeof retryAfter !== 'string') return;
+    const { detail = `HTTP ${response.status}` } = (response.data ?? {}) as { readonly detail?: string };
+    throw new RateLimitedError(`the ACME server asks to wait: ${detail}`, retryAfter);
+  };
+  axios.interceptors.response.use(
+    (response) => {
+      rejectIfLimited(response);
+      return response;
+    },
+    (error: { readonly response?: AxiosResponse }) => {
+      rejectIfLimited(error.response);
+      throw error;
+    },
+  );
+  return library;
+}
+
+interface AxiosResponse {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, unknown>>;
+  readonly data: unknown;
+}

@@ -18,7 +18,8 @@ export function readSettings(
   const wrong = (key: string, why: string) => new Error(`ConfigMap ${ACME_NAMESPACE}/${ACME_NAME}: ${key} ${why}`);
   const url = server.trim();
   if (!URL.canParse(url) || new URL(url).protocol !== 'https:') throw wrong('server', 'must be an https URL');
-  if (email !== undefined && !/^[^\s@,?]+@[^\s@,?]+$/.test(email.trim())) throw wrong('email', 'is no address');
+  if (email !== undefined && !/^[^\s@,?]+@[^\s@,?]+$/.test(email.trim()))
+    throw wrong('email', 'is not an email address');
   if (ca !== undefined && !ca.includes('-----BEGIN CERTIFICATE-----')) throw wrong('ca', 'must be certificates in PEM');
   const secret = (key: string) => {
     const value = account?.data?.[key];

@@ -1,6 +1,7 @@
 /** Which Secrets are to hold certificates of an ACME issuer: those of objects with the annotation `kubernetes.io/tls-acme: "true"`. Pure. */
 import { asksForCertificates } from '../../../../api/gateway/certificate-requests.js';
 import type { KubeObject } from '../../../../api/object.js';
+import type { MayUseHost } from './host-owners.js';
 
 /** An object that names a Secret for hosts that it serves. */
 export interface TlsUser {
@@ -24,18 +25,20 @@ export interface Wanted {
   readonly problems: readonly { readonly object: KubeObject; readonly message: string }[];
 }
 
-export function wantedCertificates(users: readonly TlsUser[]): Wanted {
+export function wantedCertificates(users: readonly TlsUser[], mayUse: MayUseHost): Wanted {
   const certificates = new Map<string, WantedCertificate>();
   const problems: { object: KubeObject; message: string }[] = [];
   for (const { object, secretName, hosts } of users.filter((user) => asksForCertificates(user.object))) {
     const problem = (message: string) => problems.push({ object, message });
-    const usable = hosts.filter((host) => isPublicName(host));
+    const usable = hosts.filter((host) => isPublicName(host) && mayUse(object.metadata.namespace ?? '', host));
     for (const host of hosts) {
-      if (host.startsWith('*.')) problem(`${host}: certificates of wildcard names need DNS, use cert-manager for them`);
-      else if (!usable.includes(host)) problem(`"${host}" is no name that an issuer can reach`);
+      if (host.startsWith('*.'))
+        problem(`${host}: wildcard certificates need a DNS-01 challenge; use cert-manager for them`);
+      else if (!isPublicName(host)) problem(`"${host}" is not a public DNS name`);
+      else if (!mayUse(object.metadata.namespace ?? '', host)) problem(`${host} belongs to another namespace`);
     }
-    if (hosts.length === 0) problem('no host is named that a certificate could be for');
-    if (!secretName) problem('no Secret of its namespace is named for the certificate');
+    if (hosts.length === 0) problem('there is no host to get a certificate for');
+    if (!secretName) problem('no Secret in this namespace is named for the certificate');
     if (!secretName || usable.length === 0) continue;
     const namespace = object.metadata.namespace ?? '';
     const key = `${namespace}/${secretName}`;

@@ -1,22 +1,40 @@
 /**
- * Keeps the definitions of Gateway API in the cluster, and the GatewayClass `skein`. Definitions that somebody else has installed, such as
- * upstream's own, are left as they are.
+ * Installs and upgrades the CustomResourceDefinitions of Gateway API. A definition that somebody else installed or changed is left alone,
+ * and with `definitions: external` in the ConfigMap `kube-system/skein-gateway` none is created or updated.
  */
 import { isAlreadyExists } from '../../../../api/errors.js';
-import { CUSTOMRESOURCEDEFINITIONS } from '../../../../api/resource.js';
+import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS } from '../../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';
+import type { ConfigMap } from '../../../../api/types/core-v1.js';
 import { Controller } from '../../../../client/controller.js';
 import type { SharedDeps } from '../../deps.js';
-import { DEFINITION_HASH, gatewayDefinitions } from './definitions.js';
+import { CONTENT_HASH, contentHash, DEFINITION_HASH, gatewayDefinitions } from './definitions.js';
 
 const hashOf = ({ metadata }: CustomResourceDefinition) => metadata.annotations?.[DEFINITION_HASH];
+
+const SETTINGS = { namespace: 'kube-system', name: 'skein-gateway' };
+
+/** `kubectl apply` keeps skein's annotations, so the content decides. */
+function isUnchanged({ metadata, spec }: CustomResourceDefinition): boolean {
+  const written = metadata.annotations?.[CONTENT_HASH];
+  if (written !== undefined) return written === contentHash(spec.versions);
+  // Earlier releases recorded no content. Their schemas have no description, and upstream's do.
+  return spec.versions.every(({ schema }) => schema?.openAPIV3Schema?.description === undefined);
+}
 
 export function gatewayDefinitionsController(deps: SharedDeps): Controller {
   const { client } = deps;
   const present = deps.informers.of<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS);
+  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
   const wanted = new Map(gatewayDefinitions().map((one) => [one.metadata.name ?? '', one]));
-  const controller = new Controller(deps, { name: 'gateway-definitions', waitFor: [present], reconcile });
-  for (const name of wanted.keys()) controller.queue.add(name);
+  const controller = new Controller(deps, { name: 'gateway-definitions', waitFor: [present, maps], reconcile });
+  const queueAll = () => {
+    for (const name of wanted.keys()) controller.queue.add(name);
+  };
+  const onConfigMap = ({ metadata }: ConfigMap) =>
+    metadata.namespace === SETTINGS.namespace && metadata.name === SETTINGS.name ? queueAll() : undefined;
+  queueAll();
+  maps.addHandler({ onUpsert: onConfigMap, onDelete: onConfigMap });
   present.addHandler({
     onDelete: ({ metadata }) =>
       wanted.has(metadata.name ?? '') ? controller.queue.add(metadata.name ?? '') : undefined,
@@ -25,7 +43,7 @@ export function gatewayDefinitionsController(deps: SharedDeps): Controller {
   async function reconcile(name: string): Promise<void> {
     const ours = wanted.get(name);
     const theirs = present.get('', name);
-    if (!ours) return;
+    if (!ours || maps.get(SETTINGS.namespace, SETTINGS.name)?.data?.['definitions'] === 'external') return;
     if (!theirs) {
       try {
         await client.create(CUSTOMRESOURCEDEFINITIONS, ours);
@@ -35,7 +53,7 @@ export function gatewayDefinitionsController(deps: SharedDeps): Controller {
       return;
     }
     const hash = hashOf(theirs);
-    if (hash === undefined || hash === hashOf(ours)) return;
+    if (hash === undefined || hash === hashOf(ours) || !isUnchanged(theirs)) return;
     const metadata = {
       ...theirs.metadata,
       annotations: { ...theirs.metadata.annotations, ...ours.metadata.annotations },

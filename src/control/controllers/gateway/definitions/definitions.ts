@@ -10,6 +10,21 @@ import { object, type Schema } from './schema.js';
 const RELEASE = 'v1.6.1';
 /** Changes when a definition does; on definitions that somebody else made it is missing. */
 export const DEFINITION_HASH = 'skein.dev/definition';
+/** Of the versions and schemas as skein wrote them. It no longer matches once somebody has applied other ones. */
+export const CONTENT_HASH = 'skein.dev/definition-content';
+
+const withSortedKeys = (_: string, value: unknown) =>
+  value !== null && typeof value === 'object' && !Array.isArray(value)
+    ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+    : value;
+
+export function contentHash(versions: readonly { readonly name: string; readonly schema?: unknown }[]): string {
+  const content = JSON.stringify(
+    versions.map(({ name, schema }) => [name, schema]),
+    withSortedKeys,
+  );
+  return createHash('sha256').update(content).digest('hex').slice(0, 16);
+}
 
 const AGE = { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' };
 const column = (name: string, jsonPath: string) => ({ name, type: 'string', jsonPath });
@@ -111,6 +126,7 @@ function definitionOf({ kind, plural, shortNames, cluster, schema, versions, col
         [`${GATEWAY_GROUP}/bundle-version`]: RELEASE,
         [`${GATEWAY_GROUP}/channel`]: 'standard',
         [DEFINITION_HASH]: hash,
+        [CONTENT_HASH]: contentHash(spec.versions),
       },
     },
     spec,

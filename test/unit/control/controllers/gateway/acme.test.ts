@@ -6,7 +6,11 @@ import type { ConfigMap, Node, Secret } from '../../../../../src/api/types/core-
 import type { Gateway, GatewayClass } from '../../../../../src/api/types/gateway-v1.js';
 import type { Ingress, IngressClass } from '../../../../../src/api/types/networking-v1.js';
 import { acmeController } from '../../../../../src/control/controllers/gateway/acme/controller.js';
-import type { AcmeIssuer } from '../../../../../src/control/controllers/gateway/acme/issuer.js';
+import {
+  RateLimitedError,
+  type AcmeIssuer,
+  type RenewalWindow,
+} from '../../../../../src/control/controllers/gateway/acme/issuer.js';
 import { harness, type Harness } from '../harness.js';
 
 const DAY_MS = 86_400_000;
@@ -26,15 +30,19 @@ describe('certificates of an ACME issuer', () => {
   let h: Harness;
   let asked: string[][];
   let answers: string[];
-  let fails: string | undefined;
+  let fails: Error | undefined;
+  let window: RenewalWindow | undefined;
+  let replaced: string | undefined;
 
   const issuer: AcmeIssuer = {
     newAccountKey: async () => 'account',
-    issue: async ({ accountKey }, hosts, publish) => {
+    renewalWindow: async () => window,
+    issue: async ({ accountKey }, hosts, publish, replaces) => {
+      replaced = replaces;
       assert.equal(accountKey, 'account');
       asked.push([...hosts]);
       await publish(new Map([['token', 'answer']]));
-      if (fails !== undefined) throw new Error(fails);
+      if (fails !== undefined) throw fails;
       return { certificate: certificate(hosts), key: 'key' };
     },
   };
@@ -43,7 +51,7 @@ describe('certificates of an ACME issuer', () => {
     h = harness();
     // The issuer's certificates are made by the machine's clock.
     await h.clock.advance(Math.max(0, Date.now() - h.clock.nowMs()));
-    [asked, answers, fails] = [[], [], undefined];
+    [asked, answers, fails, window] = [[], [], undefined, undefined];
     await h.client.create<IngressClass>(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
@@ -130,6 +138,35 @@ describe('certificates of an ACME issuer', () => {
     assert.equal(asked.length, 4);
   });
 
+  it('are renewed early when the server suggests it', async () => {
+    await ingress('web', ['example.com']);
+    await h.clock.advance(5 * DAY_MS);
+    const first = Buffer.from(secret('web-tls')?.data?.['tls.crt'] ?? '', 'base64').toString();
+    window = { startMs: h.clock.nowMs() - 2 * DAY_MS, endMs: h.clock.nowMs() - DAY_MS };
+    await h.clock.advance(DAY_MS / 4 + 60_000);
+    assert.deepEqual([asked.length, replaced], [2, first]);
+  });
+
+  it('are tried again when a rate limit ends, and not before', async () => {
+    fails = new RateLimitedError('too many certificates', String(34 * 3600));
+    await ingress('web', ['example.com']);
+    await h.clock.advance(33.9 * 3_600_000);
+    assert.equal(asked.length, 1);
+    await h.clock.advance(0.2 * 3_600_000);
+    assert.equal(asked.length, 2);
+  });
+
+  it("are not ordered for another namespace's host", async () => {
+    await h.client.create<Ingress>(INGRESSES, {
+      metadata: { namespace: 'older', name: 'shop' },
+      spec: { ingressClassName: 'skein', rules: [{ host: 'shop.example.com' }, { host: '*.shop.example.com' }] },
+    });
+    await h.clock.advance(2_000);
+    await ingress('web', ['shop.example.com', 'a.shop.example.com', 'own.example.com']);
+    await h.clock.advance(2_000);
+    assert.deepEqual(asked, [['own.example.com']]);
+  });
+
   it('are not written over what somebody else put there', async () => {
     await h.client.create<Secret>(SECRETS, {
       metadata: { namespace: 'ns', name: 'web-tls' },
@@ -141,7 +178,7 @@ describe('certificates of an ACME issuer', () => {
   });
 
   it('are tried again after 2, 12 and 32 minutes when the issuer refuses, and at once for other hosts', async () => {
-    fails = 'no such host';
+    fails = new Error('no such host');
     await ingress('web', ['example.com']);
     const counts: number[] = [];
     for (const minutes of [1, 2, 10, 20, 27]) {

@@ -5,7 +5,17 @@ import { brokenRules } from '../../../../../src/api/customresources/expressions.
 import { structuralOf } from '../../../../../src/api/customresources/structural.js';
 import { validateValue } from '../../../../../src/api/customresources/value-validation.js';
 import { FieldErrors } from '../../../../../src/api/validation/field-errors.js';
-import { gatewayDefinitions } from '../../../../../src/control/controllers/gateway/definitions/definitions.js';
+import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS } from '../../../../../src/api/resource.js';
+import type { CustomResourceDefinition } from '../../../../../src/api/types/apiextensions-v1.js';
+import type { ConfigMap } from '../../../../../src/api/types/core-v1.js';
+import { gatewayDefinitionsController } from '../../../../../src/control/controllers/gateway/definitions/controller.js';
+import {
+  CONTENT_HASH,
+  contentHash,
+  DEFINITION_HASH,
+  gatewayDefinitions,
+} from '../../../../../src/control/controllers/gateway/definitions/definitions.js';
+import { harness } from '../harness.js';
 
 describe('definitions of Gateway API', () => {
   it('are those of the kinds that are served', () => {
@@ -20,6 +30,51 @@ describe('definitions of Gateway API', () => {
         ['referencegrants.gateway.networking.k8s.io', 'v1beta1,v1'],
       ],
     );
+  });
+
+  it("are upgraded only while they are skein's own, and can be left to the administrator", async () => {
+    const h = harness();
+    const versionsOf = (description?: string) => [
+      {
+        name: 'v1',
+        served: true,
+        storage: true,
+        schema: { openAPIV3Schema: { type: 'object', ...(description ? { description } : {}) } },
+      },
+    ];
+    const recorded = { [CONTENT_HASH]: contentHash(versionsOf()) };
+    const cases = [
+      [recorded, undefined],
+      [recorded, 'theirs'],
+      [{}, undefined],
+      [{}, 'theirs'],
+    ] as const;
+    for (const [i, [annotations, description]] of cases.entries()) {
+      const { metadata, spec } = gatewayDefinitions()[i]!;
+      h.client.seed<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS, {
+        metadata: { name: metadata.name!, annotations: { [DEFINITION_HASH]: 'older', ...annotations } },
+        spec: { ...spec, versions: versionsOf(description) },
+      });
+    }
+    await h.run(gatewayDefinitionsController(h));
+    const upgraded = () =>
+      gatewayDefinitions().map(({ metadata }) => {
+        const found = h.client
+          .all<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS)
+          .find((one) => one.metadata.name === metadata.name);
+        return found && contentHash(found.spec.versions) === metadata.annotations?.[CONTENT_HASH];
+      });
+    await h.clock.advance(1_000);
+    assert.deepEqual(upgraded(), [true, false, true, false, true, true]);
+
+    await h.client.create<ConfigMap>(CONFIGMAPS, {
+      metadata: { namespace: 'kube-system', name: 'skein-gateway' },
+      data: { definitions: 'external' },
+    });
+    await h.client.delete(CUSTOMRESOURCEDEFINITIONS, '', 'tlsroutes.gateway.networking.k8s.io');
+    await h.clock.advance(1_000);
+    assert.equal(upgraded()[4], undefined);
+    await h.stop();
   });
 
   it('are definitions that the API takes, and refuse what cannot be meant', () => {

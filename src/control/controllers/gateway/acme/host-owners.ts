@@ -1,0 +1,49 @@
+/**
+ * Every node answers challenges for every host, so the ACME server cannot tell namespaces apart. A namespace therefore gets a certificate
+ * only for a host that no older object of another namespace serves. Pure.
+ */
+import { keyOf, type KubeObject } from '../../../../api/object.js';
+import type { AnyRoute, Gateway } from '../../../../api/types/gateway-v1.js';
+import type { Ingress } from '../../../../api/types/networking-v1.js';
+
+export type MayUseHost = (namespace: string, host: string) => boolean;
+
+export function hostOwners(
+  ingresses: readonly Ingress[],
+  gateways: readonly Gateway[],
+  routes: readonly AnyRoute[],
+): MayUseHost {
+  const owners = new Map<string, { readonly age: string; readonly namespaces: readonly (string | undefined)[] }>();
+  const claim = (
+    object: KubeObject,
+    hosts: readonly (string | undefined)[],
+    others: readonly (string | undefined)[] = [],
+  ) => {
+    const age = `${object.metadata.creationTimestamp ?? ''} ${keyOf(object)}`;
+    for (const host of hosts) {
+      if (!host || (owners.get(host)?.age ?? age) < age) continue;
+      owners.set(host, { age, namespaces: [object.metadata.namespace, ...others] });
+    }
+  };
+  for (const ingress of ingresses)
+    claim(
+      ingress,
+      (ingress.spec?.rules ?? []).map(({ host }) => host),
+    );
+  for (const gateway of gateways)
+    claim(
+      gateway,
+      gateway.spec.listeners.map(({ hostname }) => hostname),
+    );
+  // The Gateway of a route terminates TLS for it.
+  for (const route of routes)
+    claim(
+      route,
+      route.spec.hostnames ?? [],
+      (route.spec.parentRefs ?? []).map(({ namespace }) => namespace),
+    );
+  return (namespace, host) => {
+    const owner = owners.get(host) ?? owners.get(host.replace(/^[^.]+/, '*'));
+    return owner === undefined || owner.namespaces.includes(namespace);
+  };
+}
