@@ -1,6 +1,6 @@
 /** Requests a second through an Ingress beside HAProxy without skein and the same server behind all, and how soon one of 1,000 Ingresses changes. */
 import { spawnSync } from 'node:child_process';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,6 +16,7 @@ import type { Service } from '../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../src/api/types/discovery-v1.js';
 import type { Ingress, IngressClass } from '../../src/api/types/networking-v1.js';
 import { isFreePort } from '../../src/node/ingress/free-port.js';
+import { removeHaproxy } from '../../src/node/ingress/haproxy-process.js';
 import { IngressProxy } from '../../src/node/ingress/ingress-proxy.js';
 import { keepSessionPriority } from '../../src/node/ingress/session-priority.js';
 import { MemoryClient } from '../../src/testing/memory-client.js';
@@ -101,6 +102,7 @@ async function until(port: number, path: string, host: string, status = 200): Pr
 async function run(context: Context): Promise<Figure[]> {
   if (spawnSync('wrk', ['-v']).error) throw new Error('wrk is not installed (Debian: apt install wrk)');
   const directory = await mkdtemp(join(tmpdir(), 'skein-bench-ingress-'));
+  await chmod(directory, 0o711);
   context.defer(() => rm(directory, { recursive: true, force: true }));
   const [originPort, barePort, handPort, httpPort, httpsPort] = [
     await freePort(),
@@ -143,14 +145,14 @@ async function run(context: Context): Promise<Figure[]> {
       metrics: noMetrics,
       command: launchedCommand,
       event: () => undefined,
-      tells: () => false,
+      recordsEvents: () => false,
       isFree: isFreePort,
     },
     { nodeName: 'n', directory: join(directory, 'proxy'), httpPort, httpsPort, defaultCertificate: crt + key },
   );
   context.defer(async () => {
     await proxy.stop();
-    await launchedCommand.run('pkill', ['-KILL', '-f', `haproxy.*${directory}`]);
+    await removeHaproxy({ clock: systemClock, command: launchedCommand }, { directory: join(directory, 'proxy') });
   });
   await proxy.start();
   await until(httpPort, '/', 'h1.example.com');

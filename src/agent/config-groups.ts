@@ -29,6 +29,10 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'ingressHttpPort',
     'ingressHttpsPort',
     'ingressAccessLog',
+    'ingressTrustedProxies',
+    'ingressProxyProtocol',
+    'ingressMaxConnections',
+    'ingressLoopbackAuth',
   ],
   'When machines fail': ['tolerationSeconds', 'silentSeconds', 'ack', 'fsync', 'tombstoneRetentionHours', 'safeMode'],
   'Logs and audit': [

@@ -8,6 +8,7 @@ import { parse as parseYaml } from 'yaml';
 import * as z from 'zod';
 import { parseCidr } from '../base/ipv4.js';
 import { isClusterPrefix } from '../api/cluster-ipv6.js';
+import { canonicalNetwork } from '../node/ingress/emitter.js';
 import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
 import { readTextFile } from '../base/text.js';
 import { originPatternProblem } from '../control/apiserver/http/cross-origin.js';
@@ -48,6 +49,16 @@ const origins = z.preprocess(
       }),
     )
     .max(64),
+);
+const addressRanges = z.preprocess(
+  (value) => (typeof value === 'string' ? value.split(',').map((part) => part.trim()) : value),
+  z
+    .array(
+      z.string().refine((text) => canonicalNetwork(text) !== undefined, {
+        error: ({ input }) => `"${String(input)}" is neither an IP address nor a CIDR range`,
+      }),
+    )
+    .max(256),
 );
 const nodeName = z
   .string()
@@ -255,6 +266,21 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       'Where to send the Ingress access log, one JSON object per request: /dev/log, or the address of a syslog server',
     ),
+  ingressTrustedProxies: addressRanges
+    .optional()
+    .describe(
+      'Addresses or CIDR ranges of proxies in front of Ingresses and Gateways, whose X-Forwarded-* headers are trusted',
+    ),
+  ingressProxyProtocol: flag
+    .default(false)
+    .describe('Expect a PROXY protocol header on connections from ingressTrustedProxies'),
+  ingressMaxConnections: positive
+    .max(500_000)
+    .default(20_000)
+    .describe('Client connections that HAProxy serves at a time; further ones wait'),
+  ingressLoopbackAuth: flag
+    .default(false)
+    .describe("Let the auth-url of any Ingress reach this machine's loopback addresses"),
   evictionHard: thresholds
     .default(
       'memory.available<100Mi,nodefs.available<10%&2Gi,nodefs.inodesFree<5%,imagefs.available<10%&2Gi,pid.available<2%',

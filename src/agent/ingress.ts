@@ -9,6 +9,7 @@ import type { Lister } from '../client/informer.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Node } from '../api/types/core-v1.js';
 import { hasIpv6, isFreePort } from '../node/ingress/free-port.js';
+import { haproxyDirectories } from '../node/ingress/haproxy-process.js';
 import { IngressProxy } from '../node/ingress/ingress-proxy.js';
 import { runsPods, type AgentConfig } from './config.js';
 import { machinePorts, type MachinePorts } from './machine-ports.js';
@@ -18,7 +19,16 @@ import { isReady } from '../api/readiness.js';
 export interface IngressSettings {
   readonly config: Pick<
     AgentConfig,
-    'dataDir' | 'ingress' | 'ingressHttpPort' | 'ingressHttpsPort' | 'ingressAccessLog' | 'runtime'
+    | 'dataDir'
+    | 'ingress'
+    | 'ingressHttpPort'
+    | 'ingressHttpsPort'
+    | 'ingressAccessLog'
+    | 'ingressTrustedProxies'
+    | 'ingressProxyProtocol'
+    | 'ingressMaxConnections'
+    | 'ingressLoopbackAuth'
+    | 'runtime'
   > &
     MachinePorts;
   readonly nodeName: string;
@@ -30,7 +40,10 @@ export interface IngressSettings {
 export async function createIngress(deps: NodeDeps, settings: IngressSettings): Promise<IngressProxy | undefined> {
   const { config, nodeName, command, nodes } = settings;
   if (!config.ingress || !runsPods(config)) return undefined;
-  const directory = join(config.dataDir, 'ingress');
+  if (config.ingressProxyProtocol && !config.ingressTrustedProxies?.length) {
+    deps.log.warn('ingressProxyProtocol has no effect without ingressTrustedProxies');
+  }
+  const directories = haproxyDirectories(config.dataDir);
   const events = createEventRecorder(deps, { component: 'skein-ingress' });
   return new IngressProxy(
     {
@@ -38,7 +51,7 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
       command,
       isFree: isFreePort,
       event: (object, reason, message) => events.event(object, 'Warning', reason, message),
-      tells: () => {
+      recordsEvents: () => {
         const names = nodes
           .list()
           .filter(isReady)
@@ -49,12 +62,16 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
     {
       nodeName,
       reservedPorts: machinePorts(config),
-      directory,
+      ...directories,
       ipv6: hasIpv6(),
       httpPort: config.ingressHttpPort,
       httpsPort: config.ingressHttpsPort,
       accessLog: config.ingressAccessLog,
-      defaultCertificate: await defaultCertificate(directory, deps.clock.nowMs()),
+      trustedProxies: config.ingressTrustedProxies,
+      proxyProtocol: config.ingressProxyProtocol,
+      maxConnections: config.ingressMaxConnections,
+      loopbackAuth: config.ingressLoopbackAuth,
+      defaultCertificate: await defaultCertificate(join(config.dataDir, 'ingress'), deps.clock.nowMs()),
     },
   );
 }

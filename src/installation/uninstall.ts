@@ -9,6 +9,7 @@ import type { Command } from '../host/command.js';
 import { applyAll } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';
+import { haproxyDirectories, removeHaproxy } from '../node/ingress/haproxy-process.js';
 import { removeKeptLogs } from '../node/logs/pod-logs.js';
 import { removeDataDirectory } from './data-directory.js';
 import { UNIT_NAME } from './layout.js';
@@ -52,6 +53,7 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   await command
     .run('systemctl', ['disable', '--now', '--quiet', UNIT_NAME], { timeoutMs: 90_000 })
     .catch(() => undefined);
+  await removeHaproxy(deps, haproxyDirectories(dataDir)).catch((error: Error) => void failures.push(error.message));
   say('removing its containers');
   try {
     const found =

@@ -67,8 +67,9 @@ export function viewListeners(gateways: readonly Gateway[], rules: ListenerRules
         const plain = protocol === 'HTTP';
         const taken = ports.get(port);
         const place = `${port} ${protocol} ${hostname}`;
-        if (rules.reservedPorts.has(port)) {
-          const message = `port ${port} is one that the machines need themselves`;
+        const valid = Number.isInteger(port) && port >= 1 && port <= 65_535;
+        if (!valid || rules.reservedPorts.has(port)) {
+          const message = `port ${port} is ${valid ? 'reserved for the machines themselves' : 'not a valid port'}`;
           return { ...view, accepted: no('PortUnavailable', message), resolved: wrongKind };
         }
         if (taken && taken.plain !== plain) {

@@ -1,6 +1,7 @@
 /** What a route may ask for by the API, and is not served here: named, instead of served in another way. Pure. */
 import type { RouteFilter, ValueMatch } from '../types/gateway-v1.js';
 import type { KindedRoute } from './attachment.js';
+import { regexProblem } from './regex.js';
 
 const FILTERS = new Set([
   'RequestHeaderModifier',
@@ -30,8 +31,8 @@ export function unsupported({ kind, route }: KindedRoute): string | undefined {
         ? [match.method.service ?? '', match.method.method ?? '']
         : []),
     ]);
-    const wrong = patterns.find((pattern) => !isRegex(pattern));
-    if (wrong !== undefined) return `"${wrong}" is no regular expression`;
+    const wrong = patterns.find((pattern) => regexProblem(pattern) !== undefined);
+    if (wrong !== undefined) return `the pattern "${wrong.slice(0, 100)}" ${regexProblem(wrong)}`;
     const odd = (rule.matches ?? []).flatMap(valueMatches).find(({ name }) => !/^[\w.-]+$/.test(name));
     if (odd) return `"${odd.name}" cannot be matched: only letters, digits, ".", "-" and "_" can be in such names`;
     if (!filters.every(isOneLine)) return 'values of headers must be one line';
@@ -43,15 +44,6 @@ const valueMatches = (match: { headers?: ValueMatch[]; queryParams?: ValueMatch[
   ...(match.headers ?? []),
   ...(match.queryParams ?? []),
 ];
-
-function isRegex(text: string): boolean {
-  try {
-    // regex-exempt: only the syntax is checked; the pattern is never run here.
-    return new RegExp(text) instanceof RegExp;
-  } catch {
-    return false;
-  }
-}
 
 function isOneLine({ requestHeaderModifier, responseHeaderModifier }: RouteFilter): boolean {
   return [requestHeaderModifier, responseHeaderModifier]

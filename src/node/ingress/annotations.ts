@@ -1,9 +1,9 @@
 /**
- * The annotations of ingress-nginx, `nginx.ingress.kubernetes.io/…`, and the same names under `ingress.skein.dev/…`: to
- * {@link RouteOptions}. What changes nothing here is passed over; what is not there is named, so that nobody relies on it.
+ * Translates the annotations of ingress-nginx (`nginx.ingress.kubernetes.io/…`, or the same names under `ingress.skein.dev/…`) to
+ * {@link RouteOptions}. Annotations that only tune nginx are ignored; unsupported ones are reported.
  */
-import { parseCidr } from '../../base/ipv4.js';
-import { readGate } from './gate-annotations.js';
+import { canonicalNetwork, isHostname } from './emitter.js';
+import { readForwardAuth, type ForwardAuthPolicy } from './forward-auth-annotations.js';
 import type { RouteOptions } from './routes.js';
 
 const PREFIXES = ['ingress.skein.dev/', 'nginx.ingress.kubernetes.io/'];
@@ -27,12 +27,10 @@ const WITHOUT_EFFECT = new Set([
   'http2-push-preload',
   'session-cookie-hash',
   'session-cookie-change-on-failure',
-  'session-cookie-path',
   'proxy-ssl-server-name',
   'backend-protocol',
   'websocket-services',
   'affinity-mode',
-  'limit-burst-multiplier',
   'auth-cache-key',
   'auth-cache-duration',
   'auth-keepalive',
@@ -59,9 +57,10 @@ const STRUCTURAL = new Set([
   'force-ssl-redirect',
   'from-to-www-redirect',
   'ssl-passthrough',
+  'shared-with',
 ]);
 
-/** Who may ask. What one of them wants and does not get may not be open to everybody instead. */
+/** Access controls. If one of them cannot be applied, the Ingress fails closed. */
 const PROTECTING = new Set([
   'auth-type',
   'auth-url',
@@ -85,74 +84,104 @@ export function ingressAnnotations(annotations: Readonly<Record<string, string>>
   return found;
 }
 
+/** The spellings that ingress-nginx accepts, which are those of Go's `strconv.ParseBool`. */
+export const isTrue = (value: string | undefined): boolean => /^(?:1|t|T|true|True|TRUE)$/.test(value ?? '');
+export const isFalse = (value: string | undefined): boolean => /^(?:0|f|F|false|False|FALSE)$/.test(value ?? '');
+
+/** The items of a comma-separated list, which may span lines. */
+export const listOf = (text: string): string[] =>
+  text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+
+export interface AnnotationContext extends ForwardAuthPolicy {
+  /** The Ingress, whose paths share their rate limits. */
+  readonly owner: string;
+}
+
 export interface ReadOptions {
   readonly options: RouteOptions;
   /** Names of annotations that do nothing here, with the reason. */
   readonly problems: readonly string[];
-  /** One of those would have kept somebody out. */
+  /** One of them is an access control. */
   readonly unprotected: boolean;
 }
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
-type Apply = (options: Mutable<RouteOptions>, value: string, all: ReadonlyMap<string, string>) => string | void;
+type Annotations = ReadonlyMap<string, string>;
+/** Returns why the annotation cannot be used, if it cannot. */
+type Apply = (
+  options: Mutable<RouteOptions>,
+  value: string,
+  all: Annotations,
+  context: AnnotationContext,
+) => string | void;
+
+/** Lists, which YAML often folds over several lines. Their items are checked one by one. */
+const LISTS = /-source-range$|^limit-(?:white|allow)list$|^cors-(?:allow|expose)-|^auth-response-headers$/;
+const DEFAULT_BURST_MULTIPLIER = 5;
+const MAX_BURST_MULTIPLIER = 1000;
+const MAX_COUNT = 1_000_000;
 
 const CORS_METHODS = 'GET, PUT, POST, DELETE, PATCH, OPTIONS';
 const CORS_HEADERS =
   'DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization';
 
 const APPLY: Readonly<Record<string, Apply>> = {
-  'rewrite-target': (options, target) => void (options.rewrite = { pattern: '', target }),
-  'app-root': (options, value) => void (options.appRoot = value),
+  'rewrite-target': (options, target) => (target === '' ? undefined : void (options.rewrite = { pattern: '', target })),
+  'app-root': (options, value) => (value === '' ? 'must be a path' : void (options.appRoot = value)),
   'permanent-redirect': (options, location, all) =>
-    redirect(options, location, Number(all.get('permanent-redirect-code') ?? 301)),
+    all.get('temporal-redirect') ? undefined : redirect(options, location, all.get('permanent-redirect-code'), 301),
   'permanent-redirect-code': () => undefined,
-  'temporal-redirect': (options, location, all) =>
-    redirect(options, location, Number(all.get('temporal-redirect-code') ?? 302)),
+  'temporal-redirect': (options, location, all) => redirect(options, location, all.get('temporal-redirect-code'), 302),
   'temporal-redirect-code': () => undefined,
   'whitelist-source-range': (options, value) => ranges(value, (found) => (options.allow = found)),
   'allowlist-source-range': (options, value) => ranges(value, (found) => (options.allow = found)),
   'denylist-source-range': (options, value) => ranges(value, (found) => (options.deny = found)),
   'proxy-body-size': (options, value) => {
     const bytes = sizeOf(value);
-    if (bytes === undefined) return 'is no size such as 8m';
+    if (bytes === undefined) return 'must be a size such as 8m';
     // 0 is nginx's word for no limit.
     if (bytes > 0) options.maxBodyBytes = bytes;
     return undefined;
   },
   'proxy-connect-timeout': (options, value) => seconds(value, (ms) => (options.connectTimeoutMs = ms)),
-  'proxy-read-timeout': (options, value) => seconds(value, (ms) => (options.readTimeoutMs = ms)),
-  'proxy-send-timeout': (_, value) => seconds(value, () => undefined),
+  // HAProxy has one timeout for both directions, so the longer of the two applies.
+  'proxy-read-timeout': (options, value) =>
+    seconds(value, (ms) => (options.readTimeoutMs = Math.max(ms, options.readTimeoutMs ?? 0))),
+  'proxy-send-timeout': (options, value, all) =>
+    seconds(value, (ms) => {
+      const fallbackMs = all.has('proxy-read-timeout') ? 0 : 60_000;
+      options.readTimeoutMs = Math.max(ms, options.readTimeoutMs ?? fallbackMs);
+    }),
   affinity: (options, value, all) => {
     if (value !== 'cookie') return 'must be "cookie"';
     const cookie = all.get('session-cookie-name') ?? 'INGRESSCOOKIE';
-    if (!/^[\w-]+$/.test(cookie)) return 'has a session-cookie-name that is no name of a cookie';
+    if (!/^[\w.-]+$/.test(cookie)) return 'has an invalid session-cookie-name';
+    const [path, domain] = [all.get('session-cookie-path'), all.get('session-cookie-domain')?.replace(/^\./, '')];
+    if (path && !/^\/[!-:<-~]*$/.test(path)) return 'has an invalid session-cookie-path';
+    if (domain && !isHostname(domain)) return 'has an invalid session-cookie-domain';
     const age = Number(all.get('session-cookie-max-age') ?? all.get('session-cookie-expires'));
     const sameSite = all.get('session-cookie-samesite');
     options.affinity = {
       cookie,
-      ...(age > 0 ? { maxAgeSeconds: Math.round(age) } : {}),
+      ...(path ? { path } : {}),
+      ...(domain ? { domain } : {}),
+      ...(age > 0 && age < 2 ** 31 ? { maxAgeSeconds: Math.round(age) } : {}),
       ...(sameSite !== undefined && /^(None|Lax|Strict)$/i.test(sameSite) ? { sameSite } : {}),
-      ...(all.get('session-cookie-secure') === 'true' ? { secure: true } : {}),
+      ...(isTrue(all.get('session-cookie-secure')) ? { secure: true } : {}),
     };
     return undefined;
   },
   'session-cookie-name': () => undefined,
+  'session-cookie-path': () => undefined,
+  'session-cookie-domain': () => undefined,
   'session-cookie-max-age': () => undefined,
   'session-cookie-expires': () => undefined,
   'session-cookie-samesite': () => undefined,
   'session-cookie-secure': () => undefined,
-  'enable-cors': (options, value, all) => {
-    if (value !== 'true') return;
-    const expose = all.get('cors-expose-headers');
-    options.cors = {
-      origins: (all.get('cors-allow-origin') ?? '*').split(',').map((origin) => origin.trim()),
-      methods: all.get('cors-allow-methods') ?? CORS_METHODS,
-      headers: all.get('cors-allow-headers') ?? CORS_HEADERS,
-      credentials: all.get('cors-allow-credentials') !== 'false',
-      maxAgeSeconds: Number(all.get('cors-max-age') ?? 1_728_000) || 0,
-      ...(expose === undefined ? {} : { expose }),
-    };
-  },
+  'enable-cors': (options, value, all) => (isTrue(value) ? cors(options, all) : undefined),
   'cors-allow-origin': () => undefined,
   'cors-allow-methods': () => undefined,
   'cors-allow-headers': () => undefined,
@@ -172,18 +201,22 @@ const APPLY: Readonly<Record<string, Apply>> = {
     else return 'can only be $remote_addr or $request_uri';
     return undefined;
   },
-  'limit-rps': (options, value) => count(value, (found) => (options.requestsPerSecond = found)),
-  'limit-rpm': (options, value) => count(value, (found) => (options.requestsPerSecond = Math.ceil(found / 60))),
-  'limit-connections': (options, value) => count(value, (found) => (options.connections = found)),
+  'limit-rps': limit('perSecond'),
+  'limit-rpm': limit('perMinute'),
+  'limit-connections': limit('connections'),
+  'limit-burst-multiplier': (_, value) =>
+    countOf(value, MAX_BURST_MULTIPLIER) ? undefined : `must be an integer from 1 to ${MAX_BURST_MULTIPLIER}`,
+  'limit-whitelist': (_, value) => ranges(value, () => undefined),
+  'limit-allowlist': (_, value) => ranges(value, () => undefined),
   'auth-type': (_, value, all) => {
     if (value !== 'basic') return 'can only be "basic"';
     return all.has('auth-secret') ? undefined : 'needs auth-secret';
   },
   'auth-realm': () => undefined,
-  'auth-url': (options, value, all) => {
-    const gate = readGate(value, all);
-    if (typeof gate === 'string') return gate;
-    options.gate = gate;
+  'auth-url': (options, value, all, context) => {
+    const auth = readForwardAuth(value, all, context);
+    if (typeof auth === 'string') return auth;
+    options.forwardAuth = auth;
     return undefined;
   },
   ...Object.fromEntries(
@@ -196,12 +229,12 @@ const APPLY: Readonly<Record<string, Apply>> = {
   'proxy-redirect-from': (_, value) => (value === 'off' ? undefined : 'can only be "off"'),
 };
 
-export function readOptions(annotations: ReadonlyMap<string, string>): ReadOptions {
+export function readOptions(annotations: Annotations, context: AnnotationContext): ReadOptions {
   const options: Mutable<RouteOptions> = {};
   const problems: string[] = [];
   let unprotected = false;
   for (const [name, value] of annotations) {
-    const problem = applyOne(options, name, value, annotations);
+    const problem = applyOne(options, name, value, annotations, context);
     if (problem === undefined) continue;
     problems.push(`${name} ${problem}`);
     unprotected ||= PROTECTING.has(name);
@@ -213,45 +246,95 @@ export function readOptions(annotations: ReadonlyMap<string, string>): ReadOptio
   return { options, problems, unprotected };
 }
 
-function applyOne(options: Mutable<RouteOptions>, name: string, value: string, all: ReadonlyMap<string, string>) {
+function applyOne(
+  options: Mutable<RouteOptions>,
+  name: string,
+  value: string,
+  all: Annotations,
+  context: AnnotationContext,
+) {
   const apply = Object.hasOwn(APPLY, name) ? APPLY[name] : undefined;
-  if (apply) return /[\0\r\n]/.test(value) ? 'must be one line' : apply(options, value, all);
-  return WITHOUT_EFFECT.has(name) || STRUCTURAL.has(name) ? undefined : 'is not supported';
+  if (!apply) return WITHOUT_EFFECT.has(name) || STRUCTURAL.has(name) ? undefined : 'is not supported';
+  return !LISTS.test(name) && /[\0\r\n]/.test(value) ? 'must be one line' : apply(options, value, all, context);
 }
 
-function redirect(options: Mutable<RouteOptions>, location: string, code: number): string | void {
-  if (code !== 301 && code !== 302 && code !== 303 && code !== 307 && code !== 308)
-    return 'has a code that redirects not';
-  options.redirect = { code, location };
+const REDIRECT_CODES = [301, 302, 303, 307, 308] as const;
+
+/** Like ingress-nginx, falls back to the default for a code that is not a redirect. */
+function redirect(
+  options: Mutable<RouteOptions>,
+  location: string,
+  code: string | undefined,
+  fallback: 301 | 302,
+): void {
+  if (location !== '')
+    options.redirect = { code: REDIRECT_CODES.find((one) => String(one) === code) ?? fallback, location };
+}
+
+function cors(options: Mutable<RouteOptions>, all: Annotations): string | void {
+  const lists = {
+    'cors-allow-methods': listOf(all.get('cors-allow-methods') ?? CORS_METHODS),
+    'cors-allow-headers': listOf(all.get('cors-allow-headers') ?? CORS_HEADERS),
+    'cors-expose-headers': listOf(all.get('cors-expose-headers') ?? ''),
+  };
+  const invalid = Object.entries(lists).find(([, items]) => !items.every((item) => /^[\w.*-]+$/.test(item)));
+  if (invalid) return `needs ${invalid[0]} to be a comma-separated list of names`;
+  const origins = listOf(all.get('cors-allow-origin') || '*');
+  if (!origins.every((origin) => /^[!-~]+$/.test(origin)))
+    return 'needs cors-allow-origin to be a comma-separated list of origins';
+  const expose = lists['cors-expose-headers'].join(', ');
+  options.cors = {
+    dialect: 'nginx',
+    origins,
+    methods: lists['cors-allow-methods'].join(', '),
+    headers: lists['cors-allow-headers'].join(','),
+    credentials: !isFalse(all.get('cors-allow-credentials')),
+    maxAgeSeconds: Number(/^\d{1,9}$/.exec(all.get('cors-max-age') ?? '')?.[0] ?? 1_728_000),
+    ...(expose === '' ? {} : { expose }),
+  };
   return undefined;
 }
 
+function limit(kind: 'perSecond' | 'perMinute' | 'connections'): Apply {
+  return (options, value, all, { owner }) => {
+    if (value === '0') return undefined;
+    const count = countOf(value, MAX_COUNT);
+    if (count === undefined) return `must be an integer from 0 to ${MAX_COUNT}`;
+    const exempt = listOf(all.get('limit-allowlist') ?? all.get('limit-whitelist') ?? '');
+    options.limits = {
+      ...options.limits,
+      zone: owner,
+      burstMultiplier:
+        countOf(all.get('limit-burst-multiplier') ?? '', MAX_BURST_MULTIPLIER) ?? DEFAULT_BURST_MULTIPLIER,
+      exempt: exempt.flatMap((range) => canonicalNetwork(range) ?? []),
+      [kind]: count,
+    };
+    return undefined;
+  };
+}
+
 function ranges(text: string, set: (found: string[]) => void): string | void {
-  const found = text.split(',').map((part) => part.trim());
-  const wrong = found.find(
-    (part) => !parseCidr(part.includes('/') ? part : `${part}/32`) && !/^[0-9a-f:]+(\/\d+)?$/i.test(part),
-  );
-  if (wrong !== undefined) return `has "${wrong}", which is no network`;
+  const found = listOf(text);
+  if (found.length === 0) return 'is empty';
+  const wrong = found.find((range) => canonicalNetwork(range) === undefined);
+  if (wrong !== undefined) return `has ${JSON.stringify(wrong.slice(0, 60))}, which is not an IP address or range`;
   set(found);
   return undefined;
 }
 
 function seconds(text: string, set: (ms: number) => void): string | void {
-  const value = Number(/^(\d+)s?$/.exec(text)?.[1] ?? NaN);
+  const value = Number(/^(\d{1,12})s?$/.exec(text)?.[1] ?? NaN);
   if (!Number.isFinite(value)) return 'must be a number of seconds';
-  set(value * 1000);
+  // To HAProxy a timeout of 0 means none at all.
+  if (value > 0) set(value * 1000);
   return undefined;
 }
 
-function count(text: string, set: (found: number) => void): string | void {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1) return 'must be a whole number';
-  set(value);
-  return undefined;
-}
+const countOf = (text: string, max: number): number | undefined =>
+  /^[1-9]\d*$/.test(text) && Number(text) <= max ? Number(text) : undefined;
 
 function sizeOf(text: string): number | undefined {
   const [, number, unit = ''] = /^(\d+)([kmg]?)$/i.exec(text) ?? [];
   if (number === undefined) return undefined;
-  return Number(number) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit.toLowerCase());
+  return Math.min(Number(number) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit.toLowerCase()), Number.MAX_SAFE_INTEGER);
 }

@@ -1,157 +1,280 @@
-/** What a backend does to requests and answers, as lines of HAProxy's configuration. Pure. */
-import { gateRules } from './gate.js';
-import type { HeaderChange, RouteOptions, Target } from './routes.js';
-import { escapeRegex, format, literal, quoted } from './text.js';
+/** The rules of a route's backend: what it does to requests and responses. Pure. */
+import {
+  acl,
+  conf,
+  confinedRegex,
+  duration,
+  EMPTY,
+  escapeRegex,
+  fieldName,
+  format,
+  headerName,
+  hostname,
+  identifier,
+  InvalidValueError,
+  joined,
+  literal,
+  network,
+  percentage,
+  port,
+  prefixReplacement,
+  quoted,
+  rewriteTarget,
+  socketAddress,
+  type Fragment,
+} from './emitter.js';
+import { forwardAuthRules } from './forward-auth.js';
+import type { ForwardAuth, HeaderChange, RateLimits, RouteOptions, Target } from './routes.js';
+import type { Endpoint } from './slots.js';
 
-/** `ADDRESS:PORT` of what gets copies of requests; undefined while there is nothing. */
-export type MirrorOf = (target: Target) => string | undefined;
+export type LuaScript = 'mirror' | 'forward-auth' | 'body-limit';
+
+/** The parts of the configuration that rules refer to. Asking for one adds it. */
+export interface BackendContext {
+  readonly hasLua: boolean;
+  loadScript(name: LuaScript): void;
+  userlist(users: NonNullable<RouteOptions['auth']>['users']): Fragment;
+  authBackend(auth: ForwardAuth): Fragment;
+  /** A stick table that stores `data` for each client address. */
+  stickTable(zone: string, data: Fragment, expireSeconds: number): Fragment;
+  /** Undefined while the Service has no address. */
+  addressOf(target: Target): Endpoint | undefined;
+}
+
+type Option<K extends keyof RouteOptions> = NonNullable<RouteOptions[K]>;
 
 const FAIL_STEPS = 10_000;
+const TUNNEL_TIMEOUT_MS = 3_600_000;
 
-export function backendRules(options: RouteOptions, id: string, mirrorOf: MirrorOf): string[] {
-  if (options.closed) return ['http-request deny status 503'];
-  const rules: string[] = [];
-  const { allow, deny, auth, cors, redirect, rewrite, affinity } = options;
-  if (deny) rules.push(`http-request deny status 403 if { src ${deny.join(' ')} }`);
-  if (allow) rules.push(`http-request deny status 403 unless { src ${allow.join(' ')} }`);
-  if (options.httpsRedirect) rules.push('http-request redirect scheme https code 308 unless { ssl_fc }');
-  if (cors) rules.push(...corsRules(cors));
-  if (auth) rules.push(`http-request auth realm ${quoted(auth.realm)} unless { http_auth(users_${id}) }`);
-  if (options.gate) rules.push(...gateRules(options.gate));
-  rules.push(...limitRules(options));
-  if (options.maxBodyBytes !== undefined) {
-    rules.push(`http-request deny status 413 if { req.hdr_val(content-length) gt ${options.maxBodyBytes} }`);
-  }
-  if (options.failing !== undefined) {
-    const share = Math.round(options.failing * FAIL_STEPS);
-    const some = share < FAIL_STEPS ? ` if { rand(${FAIL_STEPS}) lt ${share} }` : '';
-    rules.push(`http-request return status 500${some}`);
-  }
-  for (const { target, percent } of options.mirrors ?? []) {
-    const address = mirrorOf(target);
-    if (address !== undefined) rules.push(`http-request lua.mirror ${address} ${percent}`);
-  }
-  if (options.mirrors) rules.push('option http-buffer-request');
-  if (options.replacePath) rules.push(...replaceRules(options.replacePath));
-  if (options.redirectTo) rules.push(redirectRule(options.redirectTo));
-  if (redirect) rules.push(`http-request redirect location ${format(redirect.location)} code ${redirect.code}`);
-  if (options.appRoot !== undefined) {
-    rules.push(`http-request redirect location ${format(options.appRoot)} code 302 if { path / }`);
-  }
-  if (rewrite) {
-    const target = format(rewrite.target).replaceAll(/\$(\d)/g, String.raw`\$1`);
-    rules.push(`http-request replace-path ${quoted(`(?i)^${rewrite.pattern.replace(/^\^/, '')}(?:.*)$`)} ${target}`);
-  }
-  if (options.host !== undefined) rules.push(`http-request set-header Host ${format(options.host)}`);
-  for (const [name, value] of options.requestHeaders ?? [])
-    rules.push(`http-request set-header ${name} ${format(value)}`);
-  for (const [name, value] of options.responseHeaders ?? []) {
-    rules.push(`http-response set-header ${name} ${format(value)}`);
-  }
-  rules.push(
-    ...changeRules('http-request', options.requestChange),
-    ...changeRules('http-response', options.responseChange),
-  );
-  if (options.balance) rules.push(`balance ${options.balance}`);
-  if (options.connectTimeoutMs !== undefined) rules.push(`timeout connect ${options.connectTimeoutMs}ms`);
-  if (options.readTimeoutMs !== undefined) rules.push(`timeout server ${options.readTimeoutMs}ms`);
-  if (affinity) {
-    const more = [
-      affinity.maxAgeSeconds === undefined ? '' : ` maxlife ${affinity.maxAgeSeconds}s`,
-      affinity.sameSite === undefined ? '' : ` attr SameSite=${affinity.sameSite}`,
-      affinity.secure === true ? ' secure' : '',
-    ].join('');
-    // The value comes from the pod's address: every node gives and understands the same.
-    rules.push(`cookie ${affinity.cookie} insert indirect nocache httponly dynamic${more}`, 'dynamic-cookie-key skein');
-  }
-  return rules;
+export function backendRules(options: RouteOptions, context: BackendContext): Fragment[] {
+  if (options.closed) return [conf`http-request deny status 503`];
+  return [
+    ...accessRules(options, context),
+    ...(options.maxBodyBytes === undefined ? [] : bodyLimitRules(options.maxBodyBytes, context)),
+    ...(options.failing === undefined ? [] : [failureRule(options.failing)]),
+    ...mirrorRules(options.mirrors ?? [], context),
+    ...pathRules(options),
+    ...headerRules(options),
+    ...balancingRules(options),
+  ];
+}
+
+/** In nginx's order: rate limits come before authentication, so they also slow down password guessing. */
+function accessRules(
+  { allow, deny, limits, cors, auth, forwardAuth }: RouteOptions,
+  context: BackendContext,
+): Fragment[] {
+  const ranges = (name: Fragment, all: readonly string[]) => acl(name, conf`src`, all.map(network));
+  if (forwardAuth) context.loadScript('forward-auth');
+  return [
+    ...(deny ? [...ranges(conf`denied`, deny), conf`http-request deny status 403 if denied`] : []),
+    ...(allow ? [...ranges(conf`allowed`, allow), conf`http-request deny status 403 unless allowed`] : []),
+    ...(cors ? corsRules(cors) : []),
+    ...(limits ? [...ranges(conf`exempt`, limits.exempt), ...limitRules(limits, context)] : []),
+    ...(auth
+      ? [conf`http-request auth realm ${quoted(auth.realm)} unless { http_auth(${context.userlist(auth.users)}) }`]
+      : []),
+    ...(forwardAuth ? forwardAuthRules(forwardAuth, context.authBackend(forwardAuth)) : []),
+  ];
 }
 
 function corsRules({
+  dialect,
   origins,
   methods,
   headers,
   expose,
   credentials,
   maxAgeSeconds,
-}: NonNullable<RouteOptions['cors']>) {
+}: Option<'cors'>): Fragment[] {
+  if (origins.length === 0) return [];
+  const any = origins.includes('*');
+  // Echoing any origin together with credentials would let every site read a user's responses.
+  const origin = any && dialect === 'nginx' ? conf`*` : conf`%[var(txn.origin)]`;
   const fields = [
-    ['Access-Control-Allow-Origin', '%[var(txn.origin)]'],
-    ...(credentials ? [['Access-Control-Allow-Credentials', 'true']] : []),
-    ...(expose === undefined ? [] : [['Access-Control-Expose-Headers', format(expose)]]),
+    conf`Access-Control-Allow-Origin ${origin}`,
+    ...(credentials ? [conf`Access-Control-Allow-Credentials true`] : []),
+    ...(expose ? [conf`Access-Control-Expose-Headers ${literal(expose)}`] : []),
   ];
+  // `*` does not count in requests with credentials, so it is answered with what the client asked for.
+  const allowed = (list: string, requested: Fragment) =>
+    list === '*' ? conf`%[req.fhdr(${requested})]` : literal(list);
   const preflight = [
-    ...fields,
-    ...listed('Method', methods),
-    ...listed('Headers', headers),
-    ['Access-Control-Max-Age', String(maxAgeSeconds)],
+    ...(methods ? [conf`Access-Control-Allow-Methods ${allowed(methods, conf`access-control-request-method`)}`] : []),
+    ...(headers ? [conf`Access-Control-Allow-Headers ${allowed(headers, conf`access-control-request-headers`)}`] : []),
+    conf`Access-Control-Max-Age ${maxAgeSeconds}`,
   ];
-  const condition = `if { var(txn.origin) -m found }${originCondition(origins)}`;
+  const patterns = origins.map((one) => originPattern(one, dialect));
   return [
-    'http-request set-var(txn.origin) req.hdr(origin)',
-    `http-request return status 204 ${preflight.map(([name, value]) => `hdr ${name} ${value}`).join(' ')} ${condition} { method OPTIONS }`,
-    ...fields.map(([name, value]) => `http-response set-header ${name} ${value} ${condition}`),
+    ...(any ? [conf`acl cors req.hdr(origin) -m found`] : acl(conf`cors`, conf`req.hdr(origin) -m reg`, patterns)),
+    conf`http-request set-var(txn.origin) req.hdr(origin) if cors`,
+    conf`http-request return status 204 ${joined(preflight.map((field) => conf`hdr ${field}`))} if cors { method OPTIONS }`,
+    ...fields.map((field) => conf`http-after-response set-header ${field} if { var(txn.origin) -m found }`),
   ];
 }
 
-/** All are what the client asks for: the word for that does not count in requests with credentials. */
-function listed(what: 'Method' | 'Headers', all: string): string[][] {
-  const value = all === '*' ? `%[req.fhdr(access-control-request-${what.toLowerCase()})]` : format(all);
-  return all === '' ? [] : [[`Access-Control-Allow-${what === 'Method' ? 'Methods' : what}`, value]];
+function originPattern(origin: string, dialect: Option<'cors'>['dialect']): Fragment {
+  const parts = origin.split('*');
+  if (parts.length > 2) throw new InvalidValueError(origin, 'has more than one wildcard');
+  const pattern = parts.map(escapeRegex).join(dialect === 'nginx' ? '[A-Za-z0-9-]+' : '[^/]*');
+  return quoted(confinedRegex(pattern, { after: '$', ignoreCase: true }));
 }
 
-/** A wildcard stands for any number of labels. */
-function originCondition(origins: readonly string[]): string {
-  if (origins.includes('*')) return '';
-  if (!origins.some((origin) => origin.includes('*')))
-    return ` { var(txn.origin) -m str ${origins.map(quoted).join(' ')} }`;
-  const patterns = origins.map((origin) => quoted(`^${origin.split('*').map(escapeRegex).join('[^/]*')}$`));
-  return ` { var(txn.origin) -m reg ${patterns.join(' ')} }`;
-}
-
-/** A burst of five seconds' worth is let through, as by ingress-nginx. */
-const BURST = 5;
-
-function limitRules({ requestsPerSecond, connections }: RouteOptions): string[] {
-  if (requestsPerSecond === undefined && connections === undefined) return [];
-  const rules = [
-    `stick-table type ipv6 size 100k expire 60s store http_req_rate(${BURST}s),conn_cur`,
-    'http-request track-sc0 src',
-  ];
-  if (requestsPerSecond !== undefined) {
-    rules.push(`http-request deny status 503 if { sc_http_req_rate(0) gt ${requestsPerSecond * BURST} }`);
+/** A sliding window as long as the burst: the average is the rate, and a whole burst may come at once. Denied requests do not count. */
+function limitRules(
+  { zone, perSecond, perMinute, connections, burstMultiplier, exempt }: RateLimits,
+  context: BackendContext,
+): Fragment[] {
+  const track = (counter: number, data: Fragment, seconds: number) =>
+    conf`http-request track-sc${counter} src table ${context.stickTable(zone, data, seconds)}${exempt.length > 0 ? conf` unless exempt` : EMPTY}`;
+  const rules: Fragment[] = [];
+  const counts: Fragment[] = [];
+  for (const [counter, rate, unitSeconds] of [
+    [0, perSecond, 1],
+    [1, perMinute, 60],
+  ] as const) {
+    if (rate === undefined) continue;
+    const seconds = unitSeconds * burstMultiplier;
+    rules.push(
+      track(counter, conf`gpc0,gpc0_rate(${seconds}s)`, 2 * seconds),
+      conf`http-request deny status 503 if { sc_gpc0_rate(${counter}) ge ${rate * burstMultiplier} }`,
+    );
+    counts.push(conf`http-request sc-inc-gpc0(${counter})`);
   }
-  if (connections !== undefined) rules.push(`http-request deny status 503 if { sc_conn_cur(0) gt ${connections} }`);
+  if (connections !== undefined) {
+    rules.push(
+      track(2, conf`conn_cur`, 60),
+      conf`http-request deny status 503 if { sc_conn_cur(2) gt ${connections} }`,
+    );
+  }
+  return [...rules, ...counts];
+}
+
+function bodyLimitRules(bytes: number, context: BackendContext): Fragment[] {
+  const declared = conf`http-request deny status 413 if { req.hdr_val(content-length) gt ${bytes} }`;
+  const chunked = conf`{ req.hdr(transfer-encoding) -m found }`;
+  const unknown = conf`!{ req.hdr(content-length) -m found } !{ req.hdr(upgrade) -m found }`;
+  // Only Lua can count a body as it streams through.
+  if (!context.hasLua) {
+    return [declared, conf`http-request deny status 411 if ${chunked} || ${unknown} { method POST PUT PATCH }`];
+  }
+  context.loadScript('body-limit');
+  return [
+    declared,
+    conf`filter lua.body-limit`,
+    conf`http-request set-var(txn.body_limit) int(${bytes}) if ${chunked} || ${unknown}`,
+  ];
+}
+
+function failureRule(share: number): Fragment {
+  const steps = Math.round(share * FAIL_STEPS);
+  return conf`http-request return status 500${steps < FAIL_STEPS ? conf` if { rand(${FAIL_STEPS}) lt ${steps} }` : EMPTY}`;
+}
+
+function mirrorRules(mirrors: Option<'mirrors'>, context: BackendContext): Fragment[] {
+  if (mirrors.length === 0) return [];
+  context.loadScript('mirror');
+  const rules = mirrors.flatMap(({ target, percent }) => {
+    const to = context.addressOf(target);
+    return to ? [conf`http-request lua.mirror ${socketAddress(to.ip, to.port)} ${percentage(percent)}`] : [];
+  });
+  return [conf`option http-buffer-request`, ...rules];
+}
+
+function pathRules({ replacePath, redirectTo, redirect, appRoot, rewrite }: RouteOptions): Fragment[] {
+  const rules = [
+    ...(replacePath ? [replacePathRule(replacePath)] : []),
+    ...(redirectTo ? redirectRules(redirectTo) : []),
+  ];
+  if (redirect) rules.push(conf`http-request redirect location ${format(redirect.location)} code ${redirect.code}`);
+  if (appRoot !== undefined) rules.push(conf`http-request redirect location ${format(appRoot)} code 302 if { path / }`);
+  if (rewrite) {
+    const pattern = confinedRegex(rewrite.pattern, { ignoreCase: true });
+    rules.push(conf`http-request replace-path ${quoted(pattern)} ${rewriteTarget(rewrite.target)}`);
+  }
   return rules;
 }
 
-function changeRules(on: 'http-request' | 'http-response', change: HeaderChange | undefined): string[] {
-  const { set = [], add = [], remove = [] } = change ?? {};
+const withoutTrailingSlashes = (path: string) => path.replace(/(?<!\/)\/+$/, '');
+
+function replacePathRule({ prefix, by }: Option<'replacePath'>): Fragment {
+  if (prefix === undefined) return conf`http-request set-path ${literal(by || '/')}`;
+  const start = escapeRegex(withoutTrailingSlashes(prefix));
+  const target = withoutTrailingSlashes(by);
+  // A path must not become empty, so a slash always stays.
+  return target === ''
+    ? conf`http-request replace-path ${quoted(`^${start}/?(.*)$`)} ${prefixReplacement('/')}`
+    : conf`http-request replace-path ${quoted(`^${start}(.*)$`)} ${prefixReplacement(target)}`;
+}
+
+/** Without a port, that of the scheme is used, or the one that the request came to if the scheme stays. */
+function redirectRules({ code, scheme, host, port: given }: Option<'redirectTo'>): Fragment[] {
+  const to = scheme === undefined ? conf`%[var(txn.scheme)]` : identifier(scheme);
+  const name = host === undefined ? conf`%[req.hdr(host),field(1,:)]` : hostname(host);
+  const rule = (suffix: Fragment) =>
+    conf`http-request redirect code ${code} location "${to}://${name}${suffix}%[pathq]"`;
+  if (given === undefined && scheme === undefined) {
+    return [
+      conf`http-request set-var-fmt(txn.port_suffix) :%[req.hdr(x-forwarded-port)] unless { req.hdr_val(x-forwarded-port) 80 443 }`,
+      rule(conf`%[var(txn.port_suffix)]`),
+    ];
+  }
+  const usual = given === undefined || (scheme === 'http' && given === 80) || (scheme === 'https' && given === 443);
+  return [rule(usual ? EMPTY : conf`:${port(given)}`)];
+}
+
+function headerRules({ host, requestHeaders = [], requestChange, responseChange }: RouteOptions): Fragment[] {
   return [
-    ...remove.map((name) => `${on} del-header ${quoted(name)}`),
-    ...set.map(([name, value]) => `${on} set-header ${quoted(name)} ${literal(value)}`),
-    ...add.map(([name, value]) => `${on} add-header ${quoted(name)} ${literal(value)}`),
+    ...(host ? [conf`http-request set-header Host ${format(host)}`] : []),
+    ...requestHeaders.map(([name, value]) => conf`http-request set-header ${headerName(name)} ${format(value)}`),
+    ...changeRules(conf`http-request`, requestChange),
+    ...changeRules(conf`http-response`, responseChange),
   ];
 }
 
-function replaceRules({ prefix, by }: NonNullable<RouteOptions['replacePath']>): string[] {
-  if (prefix === undefined) return [`http-request set-path ${literal(by)}`];
-  const start = escapeRegex(prefix.replace(/\/+$/, ''));
-  const target = literal(by.replace(/\/+$/, ''));
-  // A path that became empty could not be read any more, so a slash always stays.
-  return target === "''"
-    ? [`http-request replace-path ${quoted(`^${start}/?(.*)$`)} '/\\1'`]
-    : [`http-request replace-path ${quoted(`^${start}(.*)$`)} ${target.replace(/'$/, String.raw`\1'`)}`];
+function changeRules(on: Fragment, change: HeaderChange | undefined): Fragment[] {
+  const { set = [], add = [], remove = [] } = change ?? {};
+  return [
+    ...remove.map((name) => conf`${on} del-header ${changeableHeader(name)}`),
+    ...set.map(([name, value]) => conf`${on} set-header ${changeableHeader(name)} ${literal(value)}`),
+    ...add.map(([name, value]) => conf`${on} add-header ${changeableHeader(name)} ${literal(value)}`),
+  ];
 }
 
-/** Without a port of its own it is the scheme's usual one, or where the request came when the scheme stays. */
-function redirectRule({ code, scheme, host, port }: NonNullable<RouteOptions['redirectTo']>): string {
-  const to = scheme ?? '%[ssl_fc,iif(https,http)]';
-  const name = host === undefined ? '%[req.hdr(host),field(1,:)]' : escapedHost(host);
-  const usual = (scheme === 'http' && port === 80) || (scheme === 'https' && port === 443);
-  const own = port === undefined ? (scheme === undefined ? '%[var(txn.elsewhere)]' : '') : usual ? '' : `:${port}`;
-  return `http-request redirect code ${code} location "${to}://${name}${own}%[pathq]"`;
+/** A wrong length would let one message run into the next on a connection that other clients reuse. */
+function changeableHeader(name: string): Fragment {
+  if (/^(?:content-length|transfer-encoding)$/i.test(name)) throw new InvalidValueError(name, 'cannot be changed');
+  return headerName(name);
 }
 
-/** Names have no other letters; the API sees to it, and so does this. */
-const escapedHost = (host: string) => host.replaceAll(/[^\w.-]/g, '');
+const BALANCE = {
+  roundrobin: [conf`balance roundrobin`],
+  leastconn: [conf`balance leastconn`],
+  source: [conf`balance source`, conf`hash-type consistent`],
+  uri: [conf`balance uri whole`, conf`hash-type consistent`],
+} as const;
+
+function balancingRules({ balance, connectTimeoutMs, readTimeoutMs, affinity }: RouteOptions): Fragment[] {
+  const rules: Fragment[] = balance ? [...BALANCE[balance]] : [];
+  if (connectTimeoutMs !== undefined) rules.push(conf`timeout connect ${duration(connectTimeoutMs)}`);
+  if (readTimeoutMs !== undefined) {
+    rules.push(conf`timeout server ${duration(readTimeoutMs)}`);
+    if (readTimeoutMs > TUNNEL_TIMEOUT_MS) rules.push(conf`timeout tunnel ${duration(readTimeoutMs)}`);
+  }
+  if (!affinity) return rules;
+  const { cookie, maxAgeSeconds, sameSite, secure, path, domain } = affinity;
+  const attributes = [
+    ...(maxAgeSeconds === undefined ? [] : [conf` attr Max-Age=${maxAgeSeconds}`]),
+    ...(sameSite === undefined ? [] : [conf` attr SameSite=${identifier(sameSite)}`]),
+    // HAProxy always sends `path=/` first, and browsers use the last one.
+    ...(path === undefined ? [] : [conf` attr ${quoted(`Path=${path}`)}`]),
+    ...(domain === undefined ? [] : [conf` attr Domain=${hostname(domain)}`]),
+    ...(secure ? [conf` secure`] : []),
+  ];
+  return [
+    ...rules,
+    conf`cookie ${fieldName(cookie)} insert indirect nocache httponly dynamic${joined(attributes, '')}`,
+    // The value is derived from the pod's address, so every node issues and accepts the same one.
+    conf`dynamic-cookie-key skein`,
+  ];
+}

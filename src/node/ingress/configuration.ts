@@ -1,284 +1,202 @@
 /**
- * A {@link RoutingTable} to HAProxy's configuration (2.6 and later): text and maps, pure. A request is found by maps, so its cost does not
- * grow with the number of routes; what a route does beside that is in its backend.
- *
- * Pods are servers in numbered slots. Their addresses are in the text too, so that a new process begins with all of them, but the
- * text without them ({@link Configuration.structure}) decides whether a new process is needed.
+ * Renders a {@link RoutingTable} as HAProxy's configuration (2.6 and later). Requests are routed by maps, so their cost does not grow with
+ * the number of routes; everything else that a route does is in its backend. Pure, except that it reads the Lua scripts.
  */
-import { createHash } from 'node:crypto';
-import { backendRules, type MirrorOf } from './backend-rules.js';
-import { gateBackend, gateFrontend, gateId, gateScript } from './gate.js';
-import { frontends, head, NOTHING } from './frontends.js';
-import { matching } from './matching.js';
-import { MIRROR_SCRIPT } from './mirror.js';
-import type {
-  Canary,
-  Certificate,
-  Gate,
-  ListenPort,
-  Passage,
-  Route,
-  RouteOptions,
-  RoutingTable,
-  Target,
-} from './routes.js';
-import { canBeTold } from './runtime.js';
-import { slotsOf, weighted, type Endpoint, type Slot } from './slots.js';
-import { lines, quoted, type Line } from './text.js';
+import { nativeScript } from '../../host/native.js';
+import { Backends, digest, type Section, type Services } from './backends.js';
+import { certificateEntries, listFile, type CertificateEntry } from './certificate-list.js';
+import {
+  conf,
+  confinedRegex,
+  EMPTY,
+  fieldName,
+  hostname,
+  InvalidValueError,
+  lines,
+  mapWord,
+  pem,
+  quoted,
+  type Fragment,
+  type Line,
+} from './emitter.js';
+import { AUTH_FRONTEND } from './forward-auth.js';
+import { frontends, head, HTTPS_ONLY, innerBackend } from './frontends.js';
+import { Matcher, type MapEntry } from './matching.js';
+import type { Canary, Route, RoutingTable, Target } from './routes.js';
+import type { ProxySettings } from './settings.js';
 
-export interface Backend {
-  readonly id: string;
-  readonly slots: readonly Slot[];
+/** What a running HAProxy has loaded. */
+export interface ProxyState {
+  /** A digest of the global settings and frontends, which only a reload can change. */
+  readonly base: string;
+  readonly sections: ReadonlyMap<string, Section>;
+  /** By file name. */
+  readonly maps: ReadonlyMap<string, readonly MapEntry[]>;
+  readonly certificates: readonly CertificateEntry[];
 }
 
-export interface Configuration {
-  /** By file name, `haproxy.cfg` first; paths in it are below {@link ConfigurationOptions.directory}. */
+export interface Configuration extends ProxyState {
+  /** By file name. */
   readonly files: ReadonlyMap<string, string>;
-  /** Equal for two configurations that differ in nothing but what a running process can be told. */
-  readonly structure: string;
-  readonly backends: readonly Backend[];
-  /** What is told when it changes, by the file that a new process begins with; those that others need come first. */
-  readonly told: ReadonlyMap<string, ReadonlyMap<string, string>>;
-  /** Whose lines are whose: `FILE:LINE` to the object that asked for it. */
-  readonly owners: ReadonlyMap<string, string>;
+  ownerOf(file: string, line: number): string | undefined;
+  /** Objects with a value that the emitter refused, and why. Render again without them before using the configuration. */
+  readonly rejected: ReadonlyMap<string, string>;
 }
-
-export interface ConfigurationOptions {
-  readonly directory: string;
-  readonly httpPort: number;
-  readonly httpsPort: number;
-  /** Whether clients with IPv6 are served too: not unless told, for where the kernel has none HAProxy would not start. */
-  readonly ipv6?: boolean;
-  /** Shown to clients that ask for a host without a certificate. */
-  readonly defaultCertificate: string;
-  /** Where requests are logged, as HAProxy's `log` takes it; nowhere unless told. */
-  readonly accessLog?: string | undefined;
-}
-
-export interface Places {
-  endpointsOf(target: Target): readonly Endpoint[];
-  /** Where copies of requests go. */
-  readonly mirrorOf: MirrorOf;
-}
-
-/** Maps whose entries are told to the running process. Patterns have an order, so they are not. */
-const TOLD = ['challenges.map', 'exact.map', 'prefix.map', 'hosts.map'] as const;
 
 export function render(
   table: RoutingTable,
-  places: Places,
-  before: readonly Backend[],
-  options: ConfigurationOptions,
+  services: Services,
+  running: ProxyState | undefined,
+  settings: ProxySettings & { readonly hasLua: boolean },
 ): Configuration {
-  return new Writer(places, new Map(before.map((one) => [one.id, one])), options).write(table);
+  const renderer = new Renderer(table, new Backends(services, running?.sections ?? new Map(), settings));
+  const { backends, matcher, canaries, rejected } = renderer;
+  renderer.addRoutes();
+  const passthrough = renderer.passthroughMap();
+  const matching = matcher.finish();
+  const authOwner = backends.scripts.get('forward-auth');
+  const base = [
+    ...head(settings, backends.scripts),
+    ...frontends({ ports: table.ports, passthroughPorts: passthrough.ports, matching, canaries }, settings),
+    ...(authOwner === undefined ? [] : lines(AUTH_FRONTEND, authOwner)),
+  ];
+  const maps = new Map<string, readonly MapEntry[]>([
+    [
+      'challenges.map',
+      [...(table.challenges ?? [])].map(([token, response]) => ({ key: mapWord(token), value: mapWord(response) })),
+    ],
+    ...Object.entries(matching.maps).map(([name, entries]) => [`${name}.map`, entries] as const),
+    ...(passthrough.ports.size > 0 ? [['passthrough.map', passthrough.entries] as const] : []),
+  ]);
+  const tlsPorts = table.ports.filter(({ tls }) => tls).map(({ port }) => port);
+  const certificates = certificateEntries(table.certificates.filter(({ port }) => tlsPorts.includes(port)));
+  const owned = new Map<string, readonly Line[]>([
+    ['haproxy.cfg', [...base, ...backends.lines]],
+    ...[...maps].map(([name, entries]) => [name, entries.map(mapLine)] as const),
+    ...tlsPorts.map((port) => [listFile(port).text, listLines(certificates, port)] as const),
+  ]);
+  return {
+    base: digest([textOf(base), settings.defaultCertificate]),
+    sections: backends.sections,
+    maps,
+    certificates,
+    rejected,
+    ownerOf: (file, line) => owned.get(file)?.[line - 1]?.owner,
+    files: new Map([
+      ...[...owned].map(([name, all]) => [name, textOf(all)] as const),
+      ...[...backends.scripts.keys()].map((name) => [`${name}.lua`, nativeScript(`lua/${name}.lua`)] as const),
+      ...certificates.map((one) => [one.file.text, `${one.pem.text}\n`] as const),
+      ['default.pem', `${pem(settings.defaultCertificate).text}\n`],
+    ]),
+  };
 }
 
-class Writer {
-  private readonly backends = new Map<string, Backend>();
-  private readonly sections: Line[] = [];
-  private readonly canaries: Line[] = [];
+const textOf = (all: readonly Line[]) => all.map(({ content }) => `${content.text}\n`).join('');
+
+const mapLine = ({ key, value, owner }: MapEntry): Line => ({ content: conf`${key} ${value}`, owner });
+
+const listLines = (entries: readonly CertificateEntry[], port: number): Line[] => [
+  { content: conf`default.pem` },
+  ...entries.filter((one) => one.port === port).map(({ line, owner }) => ({ content: line, owner })),
+];
+
+class Renderer {
+  readonly matcher: Matcher;
+  readonly canaries: Line[] = [];
+  readonly rejected = new Map<string, string>();
 
   constructor(
-    private readonly places: Places,
-    private readonly before: ReadonlyMap<string, Backend>,
-    private readonly options: ConfigurationOptions,
-  ) {}
-
-  write({
-    routes,
-    certificates,
-    challenges = new Map(),
-    hosts = [],
-    passages = [],
-    ...table
-  }: RoutingTable): Configuration {
-    const { httpPort, httpsPort } = this.options;
-    const usual = [httpPort, httpsPort];
-    const { maps, rules, addresses } = matching(routes, hosts, usual, (route) => {
-      const id = this.backend(route.targets, route.options, route.owner);
-      if (route.canary) this.canary(route, route.canary, id);
-      return id;
-    });
-    const ports = table.ports ?? [
-      { port: httpPort, tls: false },
-      { port: httpsPort, tls: true },
-    ];
-    const passed = this.passages(passages, ports);
-    const mirroring = routes.find((route) => (route.options.mirrors ?? []).length > 0);
-    const gated = routes.find(({ options }) => options.gate !== undefined);
-    const scripts = [
-      ...(mirroring ? [{ text: `  lua-load ${this.path('mirror.lua')}`, owner: mirroring.owner }] : []),
-      ...(gated ? [{ text: `  lua-load-per-thread ${this.path('gate.lua')}`, owner: gated.owner }] : []),
-    ];
-    const front = frontends({
-      ports,
-      ipv6: this.options.ipv6 === true,
-      passed: passed.ports,
-      maps,
-      rules,
-      addresses,
-      redirects: routes.some(({ options }) => options.redirectTo !== undefined),
-      canaries: this.canaries,
-      path: (name) => this.path(name),
-    });
-    const files = new Map<string, readonly Line[]>([
-      [
-        'haproxy.cfg',
-        [
-          ...head(this.options, (name) => this.path(name), scripts),
-          ...front,
-          ...(gated ? gateFrontend(this.options.directory, gated.owner) : []),
-          ...NOTHING,
-          ...this.sections,
-        ],
-      ],
-      ...Object.entries(maps).map(([name, entries]): [string, readonly Line[]] => [`${name}.map`, entries]),
-      ['passages.map', passed.map],
-      ['challenges.map', [...challenges].map(([token, answer]) => ({ text: `${token} ${answer}` }))],
-      ...(mirroring ? [['mirror.lua', lines(MIRROR_SCRIPT)] as [string, Line[]]] : []),
-      ...(gated ? [['gate.lua', lines(gateScript(this.options.directory))] as [string, Line[]]] : []),
-      ...this.certificates(certificates, ports),
-    ]);
-    return { ...textsOf(files), backends: [...this.backends.values()] };
+    private readonly table: RoutingTable,
+    readonly backends: Backends,
+  ) {
+    this.matcher = new Matcher(table.routes);
   }
 
-  private path(name: string): string {
-    return quoted(`${this.options.directory}/${name}`);
+  addRoutes(): void {
+    for (const host of this.table.hosts) this.attempt(host.origin.owner, () => this.matcher.addHost(host));
+    for (const route of this.table.routes) {
+      const { origin, targets, options, canary } = route;
+      this.attempt(origin.owner, () => {
+        const primary = this.backends.http(origin.owner, targets, options);
+        const backend =
+          (canary && this.attempt(canary.origin.owner, () => this.addCanary(route, canary, primary))) ?? primary;
+        this.matcher.addRoute(route, conf`${backend}${route.httpsRedirect ? HTTPS_ONLY : EMPTY}`);
+      });
+    }
   }
 
-  /**
-   * The requests that a header or a cookie sends elsewhere; `always` and `never` are the words of ingress-nginx. The header comes before the
-   * cookie, and both before the weight.
-   */
-  private canary({ owner, options }: Route, { targets, others, header, cookie }: Canary, main: string): void {
-    const [canary, plain] = [this.backend(targets, options, owner), this.backend(others, options, owner)];
-    const send = (id: string, condition: string) => {
-      if (id === main) return;
-      const text = `  http-request set-var(txn.route) str(${id}) if { var(txn.route) -m str ${main} } ${condition}`;
-      this.canaries.push({ text, owner });
+  /** A wildcard that is passed through does not take the hosts below it that are served here. */
+  passthroughMap() {
+    const { passthroughs, routes, hosts } = this.table;
+    const ports = new Set<number>();
+    const entries = new Map<string, MapEntry>();
+    const add = (owner: string, port: number, host: string, backend: () => Fragment) => {
+      if (entries.has(`${port}:${host}`)) return;
+      this.attempt(owner, () => {
+        entries.set(`${port}:${host}`, {
+          key: conf`${port}:${host === '*' ? conf`*` : hostname(host)}`,
+          value: backend(),
+          owner,
+        });
+        ports.add(port);
+      });
     };
-    let undecided = '';
-    if (header && /^[\w-]+$/.test(header.name)) {
-      const fetch = `req.hdr(${header.name})`;
-      if (header.value !== undefined) send(canary, `{ ${fetch} -m str ${quoted(header.value)} }`);
-      else if (header.pattern !== undefined) send(canary, `{ ${fetch} -m reg ${quoted(header.pattern)} }`);
+    for (const { origin, port, host, targets } of passthroughs) {
+      if (!this.table.ports.some((one) => one.port === port && one.tls)) continue;
+      add(origin.owner, port, host, () => this.backends.tcp(origin.owner, targets));
+    }
+    if (ports.size === 0) return { ports, entries: [] };
+    for (const { origin, port, host } of [
+      ...hosts,
+      ...routes.flatMap((route) => route.ports.map((one) => ({ ...route, port: one }))),
+    ]) {
+      const covered = !host.startsWith('*') && entries.has(`${port}:${host.replace(/^[^.]+/, '*')}`);
+      if (covered) add(origin.owner, port, host, () => innerBackend(port));
+    }
+    return { ports, entries: [...entries.values()] };
+  }
+
+  /** Returns the backend that splits requests by weight. As in ingress-nginx, the header decides first, then the cookie, then the weight. */
+  private addCanary(
+    route: Route,
+    { origin, targets, weight, total, header, cookie }: Canary,
+    primary: Fragment,
+  ): Fragment {
+    const { owner } = origin;
+    const share = (all: readonly Target[], part: number) => all.map((one) => ({ ...one, weight: one.weight * part }));
+    const split = [...share(route.targets, total - weight), ...share(targets, weight)];
+    // Its own backend, so the rules below apply to no other route.
+    const weighted = this.backends.http(owner, split, route.options, owner);
+    const canary = this.backends.http(owner, targets, route.options);
+    const send = (backend: Fragment, condition: Fragment) => {
+      const content = conf`  http-request set-var(txn.route) str(${backend}) if { var(txn.route) -m beg ${weighted} } { ${condition} }`;
+      this.canaries.push({ content, owner });
+    };
+    const byKeyword = (sample: Fragment) => {
+      send(canary, conf`${sample} -m str always`);
+      send(primary, conf`${sample} -m str never`);
+    };
+    if (header) {
+      const sample = conf`req.fhdr(${fieldName(header.name)})`;
+      if (header.value !== undefined) send(canary, conf`${sample} -m str -- ${quoted(header.value)}`);
+      else if (header.pattern === undefined) byKeyword(sample);
       else {
-        send(canary, `{ ${fetch} -m str always }`);
-        send(plain, `{ ${fetch} -m str never }`);
-        undecided = ` !{ ${fetch} -m str never }`;
+        const pattern = confinedRegex(header.pattern, { before: '.*?', steps: this.matcher.stepsOf(route) });
+        send(canary, conf`${sample} -m reg -- ${quoted(pattern)}`);
       }
     }
-    if (cookie !== undefined && /^[\w-]+$/.test(cookie)) {
-      send(canary, `{ req.cook(${cookie}) -m str always }${undecided}`);
-      send(plain, `{ req.cook(${cookie}) -m str never }`);
+    if (cookie !== undefined) byKeyword(conf`req.cook(${fieldName(cookie)})`);
+    return weighted;
+  }
+
+  private attempt<T>(owner: string, emit: () => T): T | undefined {
+    if (this.rejected.has(owner)) return undefined;
+    try {
+      return emit();
+    } catch (error) {
+      if (!(error instanceof InvalidValueError)) throw error;
+      this.rejected.set(owner, error.message);
+      return undefined;
     }
   }
-
-  /** The same targets with the same options share one backend. */
-  private backend(targets: readonly Target[], options: RouteOptions, owner: string): string {
-    const id = idOf('', targets, options);
-    if (this.backends.has(id)) return id;
-    const own = (text: string): Line => ({ text, owner });
-    if (options.auth) {
-      this.sections.push(own(''), own(`userlist users_${id}`));
-      for (const [name, hash] of options.auth.users) {
-        this.sections.push(own(`  user ${quoted(name)} password ${quoted(hash)}`));
-      }
-    }
-    if (options.gate) this.gate(options.gate, owner);
-    const tls = options.protocol === 'https' || options.protocol === 'h2' ? ' ssl verify none sni req.hdr(host)' : '';
-    const speak = options.protocol === 'h2c' ? ' proto h2' : options.protocol === 'h2' ? `${tls} alpn h2` : tls;
-    const rules = backendRules(options, id, this.places.mirrorOf);
-    this.sections.push(own(''), own(`backend ${id} from http`), ...rules.map((rule) => own(`  ${rule}`)));
-    this.servers(id, targets, owner, speak);
-    return id;
-  }
-
-  /** Whom a route asks whether a request may pass. */
-  private gate(gate: Gate, owner: string): void {
-    const id = gateId(gate);
-    if (this.backends.has(id)) return;
-    const texts = ['', `backend ${id} from http`, ...gateBackend(gate, this.options).map((rule) => `  ${rule}`)];
-    this.sections.push(...texts.map((text) => ({ text, owner })));
-    if (gate.target) this.servers(id, [gate.target], owner, gate.tls ? ' ssl verify none' : '');
-    else this.backends.set(id, { id, slots: [] });
-  }
-
-  private servers(id: string, targets: readonly Target[], owner: string, speak = ''): void {
-    const wanted = weighted(targets, (target) => this.places.endpointsOf(target));
-    const backend = { id, slots: slotsOf(wanted, this.before.get(id)?.slots) };
-    this.backends.set(id, backend);
-    backend.slots.forEach(({ endpoint, weight }, i) => {
-      const at = endpoint ? `${endpoint.ip}:${endpoint.port}` : '0.0.0.0:80 disabled';
-      this.sections.push({ text: `  server s${i + 1} ${at} weight ${weight}${speak}`, owner });
-    });
-  }
-
-  /** Ports where some names are passed on in TLS, and their map. */
-  private passages(passages: readonly Passage[], ports: readonly ListenPort[]) {
-    const open = passages.filter(({ port }) => ports.some((one) => one.port === port));
-    const map = open.map(({ owner, port, host, targets }): Line => {
-      const id = idOf('tls_', targets, {});
-      if (!this.backends.has(id)) {
-        this.sections.push({ text: '', owner }, { text: `backend ${id} from tcp`, owner });
-        this.servers(id, targets, owner);
-      }
-      return { text: `${port}:${host} ${id}`, owner };
-    });
-    return { ports: new Set(open.map(({ port }) => port)), map };
-  }
-
-  private certificates(certificates: readonly Certificate[], ports: readonly ListenPort[]): [string, Line[]][] {
-    const fileOf = ({ name }: Certificate) => `${name.replaceAll(/[^\w.-]/g, '_')}.pem`;
-    const pems = new Map(certificates.map((one) => [fileOf(one), one.pem]));
-    return [
-      // Names alone: a list knows no quotes. They are below the directory that `crt-base` names.
-      ...ports
-        .filter(({ tls }) => tls)
-        .map(({ port }): [string, Line[]] => [
-          `certificates-${port}.list`,
-          [
-            { text: 'default.pem' },
-            ...certificates
-              .filter((one) => (one.port ?? this.options.httpsPort) === port)
-              .map((one) => ({ text: [fileOf(one), ...one.hosts].join(' ') })),
-          ],
-        ]),
-      ['default.pem', lines(this.options.defaultCertificate)],
-      ...[...pems].map(([file, pem]): [string, Line[]] => [file, lines(pem)]),
-    ];
-  }
-}
-
-function idOf(kind: string, targets: readonly Target[], options: RouteOptions): string {
-  const hash = createHash('sha256')
-    .update(JSON.stringify([targets, options]))
-    .digest('hex')
-    .slice(0, 10);
-  const service = (targets[0]?.service ?? 'none').replaceAll(/[^\w.-]/g, '_');
-  return `${kind}${service}_${targets[0]?.port ?? 0}_${hash}`;
-}
-
-function textsOf(files: ReadonlyMap<string, readonly Line[]>) {
-  const owners = new Map<string, string>();
-  for (const [name, all] of files) {
-    all.forEach(({ owner }, i) => (owner === undefined ? undefined : owners.set(`${name}:${i + 1}`, owner)));
-  }
-  const texts = new Map([...files].map(([name, all]) => [name, all.map(({ text }) => `${text}\n`).join('')]));
-  const structure = createHash('sha256');
-  const told = new Map(TOLD.map((name) => [name as string, new Map<string, string>()]));
-  for (const [name, text] of texts) {
-    const entries = told.get(name);
-    structure.update(`${name}\0`);
-    if (!entries) {
-      structure.update(text.replaceAll(/^( {2}server s\d+) \S+( disabled)? weight \d+/gm, '$1'));
-      continue;
-    }
-    for (const { text: line } of files.get(name) ?? []) {
-      const [key = '', value = ''] = line.split(' ');
-      if (canBeTold(line)) entries.set(key, value);
-      else structure.update(`${line}\n`);
-    }
-  }
-  return { files: texts, owners, told, structure: structure.digest('hex') };
 }

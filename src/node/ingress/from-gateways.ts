@@ -22,13 +22,18 @@ import type {
   RouteFilter,
   ValueMatch,
 } from '../../api/types/gateway-v1.js';
-import { pemOf } from './from-ingresses.js';
+import { isHostname } from './emitter.js';
+import { readKeyPair } from './key-pair.js';
+import { originOf } from './origin.js';
+import { MAX_ROUTES_PER_OBJECT } from './routes.js';
 import type {
   Certificate,
   Condition,
   HeaderChange,
   ListenPort,
-  Passage,
+  Origin,
+  Passthrough,
+  Problem,
   Route,
   RouteOptions,
   RoutingTable,
@@ -43,52 +48,81 @@ export interface GatewayServices extends Pick<GatewayObjects, 'grants'> {
   serviceOf(namespace: string, name: string): Service | undefined;
 }
 
-/** The name by which problems of a route are told. */
-export const ownerOf = (kind: string, { metadata }: AnyRoute) => `${kind}/${keyOf({ metadata })}`;
-
 export function gatewayRoutes({ listeners }: Pick<Attachments, 'listeners'>, services: GatewayServices): RoutingTable {
   const usable = listeners.filter(isUsable);
   const attached = usable.flatMap(({ gateway, listener, routes }) =>
-    routes.map((route) => ({ port: listener.port, at: services.addressOf(gateway), ...route })),
+    routes.map((route) => ({
+      port: listener.port,
+      at: services.addressOf(gateway),
+      origin: originOf(route.route, route.kind, gateway),
+      ...route,
+    })),
   );
   const oldest = attached.toSorted((a, b) => byAge(a.route, b.route));
   const ports = new Map<number, ListenPort>();
   for (const { listener } of usable) {
     ports.set(listener.port, { port: listener.port, tls: listener.protocol !== 'HTTP' });
   }
+  const problems: Problem[] = [];
   return {
-    routes: oldest.flatMap((one) => (one.kind === 'TLSRoute' ? [] : new RuleReader(one, services).routes())),
-    certificates: usable.flatMap(certificatesOf),
-    problems: [],
+    routes: withinLimit(oldest, problems).flatMap((one) =>
+      one.kind === 'TLSRoute' ? [] : new RuleReader(one, services).routes(),
+    ),
+    certificates: usable.flatMap((listener) => certificatesOf(listener, problems)),
+    problems,
     ports: [...ports.values()],
     hosts: usable
       .filter(({ listener }) => listener.protocol !== 'TLS')
       .map(({ gateway, listener: { port, hostname = '*' } }) => ({
         port,
         host: hostname,
+        origin: originOf(gateway, 'Gateway', gateway),
         at: services.addressOf(gateway),
       })),
-    passages: oldest.flatMap((one) => passagesOf(one, services)),
+    passthroughs: oldest.flatMap((one) => passthroughsOf(one, services)),
   };
 }
 
-function certificatesOf({ listener, certificates }: ServedListener): Certificate[] {
+/** Leaves out the route objects whose listeners, hosts and matches multiply to too many routes. */
+function withinLimit(attached: readonly Placed[], problems: Problem[]): Placed[] {
+  const sizes = new Map<string, number>();
+  for (const { origin, route, hosts } of attached) {
+    const rules: readonly { readonly name?: unknown; readonly matches?: readonly unknown[] }[] = route.spec.rules ?? [];
+    const matches = rules.reduce((sum, rule) => sum + (rule.matches?.length || 1), 0);
+    sizes.set(origin.owner, (sizes.get(origin.owner) ?? 0) + hosts.length * matches);
+  }
+  const message = `its listeners, hosts and matches combine to more than ${MAX_ROUTES_PER_OBJECT} routes`;
+  for (const [owner, size] of sizes)
+    if (size > MAX_ROUTES_PER_OBJECT) problems.push({ owner, reason: 'RouteNotUsed', message });
+  return attached.filter(({ origin }) => (sizes.get(origin.owner) ?? 0) <= MAX_ROUTES_PER_OBJECT);
+}
+
+function certificatesOf({ gateway, listener, certificates }: ServedListener, problems: Problem[]): Certificate[] {
+  const origin = originOf(gateway, 'Gateway', gateway);
   return certificates.flatMap((secret) => {
-    const pem = pemOf(secret);
-    if (typeof pem !== 'string') return [];
-    const hosts = listener.hostname === undefined ? [] : [listener.hostname];
-    return [{ name: keyOf(secret), pem, hosts, port: listener.port }];
+    const pair = readKeyPair(secret);
+    if ('problem' in pair) {
+      const message = `Secret ${keyOf(secret)} ${pair.problem}`;
+      problems.push({ owner: origin.owner, reason: 'CertificateNotUsed', message });
+      return [];
+    }
+    const { pem, keyType, names } = pair;
+    const hosts =
+      listener.hostname === undefined
+        ? { hosts: names, implicit: true }
+        : { hosts: [listener.hostname].filter(isHostname) };
+    return [{ origin, secret: keyOf(secret), pem, keyType, port: listener.port, ...hosts }];
   });
 }
 
-type Placed = AttachedRoute & { readonly port: number; readonly at: string | undefined };
+type Placed = AttachedRoute & { readonly origin: Origin; readonly port: number; readonly at: string | undefined };
 
-function passagesOf({ kind, route, port, hosts }: Placed, services: GatewayServices): Passage[] {
+function passthroughsOf({ origin, kind, route, port, hosts }: Placed, services: GatewayServices): Passthrough[] {
   if (kind !== 'TLSRoute') return [];
   const targets = (route.spec.rules ?? []).flatMap(
     ({ backendRefs = [] }) => targetsOf(kind, route, backendRefs, services).targets,
   );
-  return hosts.map((host) => ({ owner: ownerOf(kind, route), port, host, targets }));
+  return hosts.map((host) => ({ origin, port, host, targets }));
 }
 
 /** Those that can be used, and the share of requests that would go to the others. */
@@ -118,13 +152,13 @@ class RuleReader {
   ) {}
 
   routes(): Route[] {
-    const { kind, route, port, at, hosts } = this.placed;
+    const { origin, kind, route, port, at, hosts } = this.placed;
     const rules = kind === 'HTTPRoute' ? httpRules(route as HTTPRoute) : grpcRules(route as GRPCRoute);
     return rules.flatMap(({ matches, filters, backendRefs, timeoutMs }) =>
       matches.flatMap((match) => {
         const { targets, options } = this.serve(match, filters, backendRefs);
         const all = { ...options, ...(timeoutMs === undefined ? {} : { readTimeoutMs: timeoutMs }) };
-        const common = { owner: ownerOf(kind, route), ports: [port], at, strict: true, ...match };
+        const common = { origin, ports: [port], at, strict: true, ...match };
         return hosts.map((host): Route => ({ ...common, host, targets, options: all }));
       }),
     );
@@ -168,10 +202,14 @@ class RuleReader {
       const { backendRef, percent, fraction } = requestMirror;
       const { targets } = targetsOf(this.placed.kind, this.placed.route, [backendRef], this.services);
       const share = fraction ? (fraction.numerator * 100) / (fraction.denominator ?? 100) : (percent ?? 100);
-      options.mirrors = [...(options.mirrors ?? []), ...targets.map((target) => ({ target, percent: share }))];
+      options.mirrors = [
+        ...(options.mirrors ?? []),
+        ...targets.map((target) => ({ target, percent: Math.min(share, 100) })),
+      ];
     }
     if (cors) {
       options.cors = {
+        dialect: 'gateway',
         origins: cors.allowOrigins ?? [],
         methods: (cors.allowMethods ?? ['GET', 'HEAD', 'POST']).join(', '),
         headers: (cors.allowHeaders ?? []).join(', '),
@@ -259,7 +297,7 @@ const UNITS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 10
 /** Of durations such as `1m30s`; one of zero is no limit. */
 function shortest(...durations: readonly (string | undefined)[]): number | undefined {
   const all = durations.flatMap((text) => {
-    const parts = [...(text ?? '').matchAll(/(\d+)(h|ms|m|s)/g)];
+    const parts = [...(text ?? '').matchAll(/(\d{1,9})(h|ms|m|s)/g)];
     const sum = parts.reduce((ms, [, count, unit]) => ms + Number(count) * (UNITS[unit ?? ''] ?? 0), 0);
     return sum > 0 ? [sum] : [];
   });

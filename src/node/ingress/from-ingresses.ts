@@ -1,278 +1,273 @@
 /**
- * Ingresses to a {@link RoutingTable}. Pure. Where two ask for the same host and path, the older one has it. An object that is wrong
- * loses what is wrong, and no other object loses anything.
+ * Translates Ingresses to a {@link RoutingTable}. An invalid part of an Ingress is left out and reported. Conflicts between namespaces
+ * are settled afterwards, in host-ownership.ts. Pure.
  */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { expectsCertificates } from '../../api/gateway/certificate-requests.js';
-import { keyOf } from '../../api/object.js';
+import { regexProblem } from '../../api/gateway/regex.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '../../api/types/networking-v1.js';
-import { ingressAnnotations, readOptions } from './annotations.js';
-import type { Canary, Certificate, Passage, Problem, Route, RouteOptions, RoutingTable, Target } from './routes.js';
-import { escapeRegex } from './text.js';
+import { ingressAnnotations, isFalse, isTrue, readOptions } from './annotations.js';
+import { usersOf } from './basic-auth.js';
+import { escapeRegex, isHostname } from './emitter.js';
+import type { ForwardAuthPolicy } from './forward-auth-annotations.js';
+import { readKeyPair } from './key-pair.js';
+import { originOf } from './origin.js';
+import { MAX_ROUTES_PER_OBJECT, oldestFirst } from './routes.js';
+import type {
+  Canary,
+  Certificate,
+  Origin,
+  Passthrough,
+  Problem,
+  Route,
+  RouteOptions,
+  RoutingTable,
+  Target,
+} from './routes.js';
 
 type SecretOf = (namespace: string, name: string) => Secret | undefined;
 
-/** `ingresses` are those of our class, `tlsPort` is where they are served with TLS. */
-export function routesOf(ingresses: readonly Ingress[], secretOf: SecretOf, tlsPort: number): RoutingTable {
-  const routes = new Map<string, Route>();
-  const certificates = new Map<string, Certificate>();
+/** `ingresses` are those of skein's class. */
+export function routesOf(ingresses: readonly Ingress[], secretOf: SecretOf, settings: ForwardAuthPolicy): RoutingTable {
   const problems: Problem[] = [];
-  const passages: Passage[] = [];
-  const siblings: Route[] = [];
-  const ordered = ingresses.toSorted((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1));
-  const isCanary = (ingress: Ingress) => ingressAnnotations(ingress.metadata.annotations).get('canary') === 'true';
-  for (const ingress of ordered) {
-    const reader = new IngressReader(ingress, secretOf, problems);
-    for (const certificate of reader.certificates()) {
-      const before = certificates.get(certificate.name);
-      const hosts = new Set([...(before?.hosts ?? []), ...certificate.hosts]);
-      const all = certificate.hosts.length === 0 || before?.hosts.length === 0;
-      certificates.set(certificate.name, { ...certificate, hosts: all ? [] : [...hosts] });
-    }
-    if (isCanary(ingress)) continue;
-    for (const route of reader.routes()) {
-      const key = placeOf(route);
-      if (!routes.has(key)) routes.set(key, route);
-    }
-    passages.push(...reader.passages(tlsPort));
-    siblings.push(...reader.siblings());
+  const readers = oldestFirst(ingresses.map((ingress) => new IngressReader(ingress, secretOf, settings, problems)));
+  const primaries = readers.filter((reader) => !reader.isCanary);
+  const routes = new Map<string, Route>();
+  for (const route of primaries.flatMap((reader) => reader.routes())) {
+    if (!routes.has(placeOf(route))) routes.set(placeOf(route), route);
   }
-  // Only where nobody has the other name.
   const hosts = new Set([...routes.values()].map(({ host }) => host));
-  for (const route of siblings) if (!hosts.has(route.host)) routes.set(placeOf(route), route);
-  for (const ingress of ordered.filter(isCanary)) {
-    const reader = new IngressReader(ingress, secretOf, problems);
-    for (const route of reader.routes()) {
-      if (route.options.closed) continue;
-      const main = routes.get(placeOf(route));
-      if (main) routes.set(placeOf(route), reader.withCanary(main, route.targets));
-      else reader.problem('CanaryWithoutMain', `no other Ingress has ${route.host}${route.path}`);
-    }
+  for (const route of primaries.flatMap((reader) => reader.wwwRedirects())) {
+    if (!hosts.has(route.host)) routes.set(placeOf(route), route);
   }
-  return { routes: [...routes.values()], certificates: [...certificates.values()], problems, passages };
+  for (const reader of readers) if (reader.isCanary) reader.addCanaries(routes);
+  const ports = [
+    { port: settings.httpPort, tls: false },
+    { port: settings.httpsPort, tls: true },
+  ];
+  return {
+    routes: [...routes.values()],
+    certificates: readers.flatMap((reader) => reader.certificates()),
+    passthroughs: primaries.flatMap((reader) => reader.passthroughs()),
+    hosts: [],
+    ports: ingresses.length > 0 ? ports : [],
+    problems,
+  };
 }
 
-const ageOf = ({ metadata }: Ingress) => `${metadata.creationTimestamp ?? ''} ${keyOf({ metadata })}`;
-const placeOf = ({ host, path, match }: Route) => `${match} ${host} ${path}`;
+/** Includes the namespace, so that a canary finds only routes of its own. */
+const placeOf = ({ origin, host, path, match }: Route) => `${origin.namespace} ${match} ${host} ${path}`;
 
-const HOST = /^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
 const REGEX_MARKS = /[\\^$|?*+()[\]{}]/;
 
 class IngressReader {
-  private readonly owner: string;
+  readonly origin: Origin;
   private readonly annotations: ReadonlyMap<string, string>;
+  private readonly ports: readonly number[];
+  private readonly tlsHosts: ReadonlySet<string>;
 
   constructor(
     private readonly ingress: Ingress,
     private readonly secretOf: SecretOf,
+    private readonly settings: ForwardAuthPolicy,
     private readonly problems: Problem[],
   ) {
-    this.owner = keyOf(ingress);
+    this.origin = originOf(ingress);
     this.annotations = ingressAnnotations(ingress.metadata.annotations);
+    this.ports = [settings.httpPort, settings.httpsPort];
+    this.tlsHosts = new Set((ingress.spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts));
   }
 
-  problem(reason: string, message: string): void {
-    this.problems.push({ owner: this.owner, reason, message });
+  get isCanary(): boolean {
+    return this.has('canary');
   }
 
   certificates(): Certificate[] {
-    const { namespace = '' } = this.ingress.metadata;
+    const { origin } = this;
     return (this.ingress.spec?.tls ?? []).flatMap(({ hosts = [], secretName }) => {
       if (!secretName) return [];
-      const secret = this.secretOf(namespace, secretName);
+      const secret = this.secretOf(origin.namespace, secretName);
       if (!secret && expectsCertificates(this.ingress)) return [];
-      const pem = secret && pemOf(secret);
-      if (typeof pem !== 'string') {
-        this.problem('CertificateNotUsed', `Secret ${secretName} ${pem?.problem ?? 'is not there'}`);
+      const pair = secret ? readKeyPair(secret) : { problem: 'does not exist' };
+      if ('problem' in pair) {
+        this.problem('CertificateNotUsed', `Secret ${secretName} ${pair.problem}`);
         return [];
       }
-      return [{ name: `${namespace}/${secretName}`, pem, hosts: hosts.filter((host) => HOST.test(host)) }];
+      const { pem, keyType, names } = pair;
+      const served = hosts.length === 0 ? { hosts: names, implicit: true } : { hosts: hosts.filter(isHostname) };
+      return [
+        { origin, secret: `${origin.namespace}/${secretName}`, pem, keyType, port: this.settings.httpsPort, ...served },
+      ];
     });
   }
 
   routes(): Route[] {
-    const { spec } = this.ingress;
-    const { options, problems, unprotected } = readOptions(this.annotations);
-    if (problems.length > 0) {
-      const closed = unprotected ? '; it is closed, since it would be open to everybody' : '';
-      this.problem('AnnotationNotUsed', `${problems.join('; ')}${closed}`);
+    const { rules = [], defaultBackend } = this.ingress.spec ?? {};
+    const aliases = this.validHosts((this.annotations.get('server-alias') ?? '').split(/[\s,]+/).filter(Boolean));
+    const paths = rules.reduce((sum, { http }) => sum + (http?.paths?.length ?? 0), 0);
+    if (paths * (aliases.length + 1) + rules.length > MAX_ROUTES_PER_OBJECT) {
+      this.problem('RouteNotUsed', `its hosts, aliases and paths combine to more than ${MAX_ROUTES_PER_OBJECT} routes`);
+      return [];
     }
-    const auth = this.auth();
-    // Left out, its paths could be open by another Ingress that has shorter ones.
-    const common: RouteOptions =
-      unprotected || auth === 'broken' ? { closed: true } : { ...options, ...(auth ? { auth } : {}) };
-    const routes = (spec?.rules ?? []).flatMap(({ host = '', http }) =>
-      this.hostsOf(host).flatMap((one) => (http?.paths ?? []).flatMap((path) => this.route(one, path, common))),
-    );
-    const fallback = spec?.defaultBackend && this.targetOf(spec.defaultBackend);
-    if (fallback) {
-      const hosts = (spec?.rules ?? []).map(({ host = '' }) => host || '*');
-      for (const host of new Set(['*', ...hosts])) {
-        routes.push({
-          owner: this.owner,
-          host,
-          path: '/',
-          match: 'prefix',
-          targets: [fallback],
-          options: this.for(host, common),
-        });
-      }
-    }
-    return routes;
+    const options = this.options();
+    const routes = rules.flatMap(({ host, http }) => {
+      const own = this.validHosts([host || '*']);
+      return (http?.paths ?? [])
+        .flatMap((path) => this.pathRoute(path, options) ?? [])
+        .flatMap((route) => [
+          ...own.map((one) => ({ ...route, ...this.site(one) })),
+          ...aliases.map((alias) => ({ ...route, ...this.site(alias), implicit: true })),
+        ]);
+    });
+    const fallback = defaultBackend && this.targetOf(defaultBackend);
+    if (!fallback) return routes;
+    const { rewrite: _, ...unchanged } = options;
+    const route = { path: '/', match: 'prefix', targets: [fallback], options: unchanged, implicit: true } as const;
+    const hosts = this.validHosts([...new Set(['*', ...rules.map(({ host }) => host || '*')])]);
+    return [...routes, ...hosts.map((host) => ({ ...route, ...this.site(host) }))];
   }
 
-  /** Hosts whose TLS the pods end themselves. */
-  passages(port: number): Passage[] {
-    if (this.annotations.get('ssl-passthrough') !== 'true') return [];
+  /** As in ingress-nginx, the backend of the path `/` gets the connections, or else that of the first path. */
+  passthroughs(): Passthrough[] {
+    if (!this.has('ssl-passthrough')) return [];
     return (this.ingress.spec?.rules ?? []).flatMap(({ host = '', http }) => {
-      const backend = http?.paths[0]?.backend;
+      const paths = http?.paths ?? [];
+      const backend = (paths.find(({ path }) => path === '/') ?? paths[0])?.backend;
       const target = backend && this.targetOf(backend);
-      return target && HOST.test(host) ? [{ owner: this.owner, port, host, targets: [target] }] : [];
+      const port = this.settings.httpsPort;
+      return target && isHostname(host) ? [{ origin: this.origin, port, host, targets: [target] }] : [];
     });
   }
 
-  /** `www.example.com` leads to `example.com`, or the other way round, whichever the Ingress has. */
-  siblings(): Route[] {
-    if (this.annotations.get('from-to-www-redirect') !== 'true') return [];
-    return (this.ingress.spec?.rules ?? []).flatMap(({ host = '' }) => {
-      if (!HOST.test(host) || host.startsWith('*')) return [];
+  /** Redirects `www.example.com` to `example.com`, or the reverse, whichever the Ingress has. */
+  wwwRedirects(): Route[] {
+    if (!this.has('from-to-www-redirect')) return [];
+    return (this.ingress.spec?.rules ?? []).flatMap(({ host = '' }): Route[] => {
       const other = host.startsWith('www.') ? host.slice('www.'.length) : `www.${host}`;
+      if (!isHostname(host) || !isHostname(other) || host.startsWith('*')) return [];
+      const { origin, ports } = this;
       const options = { redirectTo: { code: 308, host } };
-      return [{ owner: this.owner, host: other, path: '/', match: 'prefix' as const, targets: [], options }];
+      return [{ origin, ports, host: other, path: '/', match: 'prefix', targets: [], options, implicit: true }];
     });
   }
 
-  withCanary(main: Route, targets: readonly Target[]): Route {
-    const get = (name: string) => this.annotations.get(name);
-    const header = get('canary-by-header');
-    const [value, pattern, cookie] = [
-      get('canary-by-header-value'),
-      get('canary-by-header-pattern'),
-      get('canary-by-cookie'),
-    ];
+  /** Attaches this Ingress to the routes of its namespace that have the same host and path. */
+  addCanaries(routes: Map<string, Route>): void {
+    const rules = this.canaryRules();
+    if (!rules) return;
+    for (const route of this.routes()) {
+      if (route.options.closed) continue;
+      const primary = routes.get(placeOf(route));
+      const place = `${route.host}${route.path}`;
+      if (!primary) this.problem('CanaryWithoutMain', `no other Ingress in this namespace has ${place}`);
+      else if (!primary.canary)
+        routes.set(placeOf(route), { ...primary, canary: { ...rules, targets: route.targets } });
+      else if (primary.canary.origin !== this.origin) this.problem('RouteNotUsed', `${place} already has a canary`);
+    }
+  }
+
+  private canaryRules(): Omit<Canary, 'targets'> | undefined {
+    const get = (name: string) => this.annotations.get(name) || undefined;
+    const [name, value, pattern] = ['', '-value', '-pattern'].map((end) => get(`canary-by-header${end}`));
+    const cookie = get('canary-by-cookie');
     const weight = Number(get('canary-weight') ?? 0);
     const total = Number(get('canary-weight-total') ?? 100);
-    if (!(weight >= 0 && total > 0 && weight <= total)) {
+    if (!(weight >= 0 && total > 0 && weight <= total && Number.isFinite(total))) {
       this.problem('AnnotationNotUsed', `canary-weight must be between 0 and ${total}`);
-      return main;
+      return undefined;
     }
-    const share = (all: readonly Target[], part: number) => all.map((one) => ({ ...one, weight: one.weight * part }));
-    const mixed =
-      weight === 0
-        ? main.targets
-        : [...share(main.targets, total - weight), ...share(targets, weight)].filter((one) => one.weight > 0);
-    const canary: Canary | undefined =
-      header !== undefined || cookie !== undefined
-        ? {
-            targets,
-            others: main.targets,
-            ...(header === undefined
-              ? {}
-              : {
-                  header: {
-                    name: header,
-                    ...(value === undefined ? {} : { value }),
-                    ...(pattern === undefined ? {} : { pattern }),
-                  },
-                }),
-            ...(cookie === undefined ? {} : { cookie }),
-          }
-        : undefined;
-    return { ...main, targets: mixed, ...(canary ? { canary } : {}) };
+    const match = value === undefined ? (pattern === undefined ? {} : { pattern }) : { value };
+    return {
+      origin: this.origin,
+      weight,
+      total,
+      ...(name === undefined ? {} : { header: { name, ...match } }),
+      ...(cookie === undefined ? {} : { cookie }),
+    };
   }
 
-  private hostsOf(host: string): string[] {
-    const aliases = (this.annotations.get('server-alias') ?? '').split(/[\s,]+/).filter((alias) => alias !== '');
-    return [host || '*', ...aliases].filter((one) => {
-      const good = one === '*' || HOST.test(one);
-      if (!good) this.problem('RouteNotUsed', `"${one}" is no host name`);
-      return good;
+  private options(): RouteOptions {
+    const context = { ...this.settings, owner: this.origin.owner };
+    const { options, problems, unprotected } = readOptions(this.annotations, context);
+    if (problems.length > 0) {
+      const closed = unprotected ? '; all requests get 503, because the Ingress would be unprotected' : '';
+      this.problem('AnnotationNotUsed', `${problems.join('; ')}${closed}`);
+    }
+    const auth = this.basicAuth();
+    // If it were left out instead, a shorter path of another Ingress could serve its requests unprotected.
+    return unprotected || auth === 'unusable' ? { closed: true } : { ...options, ...(auth ? { auth } : {}) };
+  }
+
+  private validHosts(hosts: readonly string[]): string[] {
+    return hosts.filter((host) => {
+      const valid = host === '*' || isHostname(host);
+      if (!valid) this.problem('RouteNotUsed', `"${host}" is not a host name`);
+      return valid;
     });
   }
 
-  private route(host: string, { path = '/', pathType, backend }: HTTPIngressPath, common: RouteOptions): Route[] {
+  private pathRoute({ path: given, pathType, backend }: HTTPIngressPath, common: RouteOptions) {
+    const path = given || '/';
     const target = this.targetOf(backend);
-    if (!target) return [];
+    if (!target) return undefined;
     const { rewrite } = common;
-    const regex = REGEX_MARKS.test(path) && (this.annotations.get('use-regex') === 'true' || rewrite !== undefined);
-    if (regex && !isRegex(path)) {
-      this.problem('RouteNotUsed', `"${path}" is no regular expression`);
-      return [];
+    const regex = REGEX_MARKS.test(path) && (this.has('use-regex') || rewrite !== undefined);
+    const problem = pathProblem(path, regex);
+    if (problem !== undefined) {
+      this.problem('RouteNotUsed', `the path "${path}" ${problem}`);
+      return undefined;
     }
-    if (/\s/.test(path)) {
-      this.problem('RouteNotUsed', `the path "${path}" has a space in it`);
-      return [];
-    }
-    const match = regex ? 'regex' : pathType === 'Exact' ? 'exact' : 'prefix';
-    const pattern = regex ? path : escapeRegex(path);
-    const options = { ...this.for(host, common), ...(rewrite ? { rewrite: { ...rewrite, pattern } } : {}) };
-    return [{ owner: this.owner, host, path, match, targets: [target], options }];
+    const match: Route['match'] = regex ? 'regex' : pathType === 'Exact' ? 'exact' : 'prefix';
+    const options = rewrite
+      ? { ...common, rewrite: { ...rewrite, pattern: regex ? path : escapeRegex(path) } }
+      : common;
+    return { path, match, targets: [target], options };
   }
 
-  private for(host: string, common: RouteOptions): RouteOptions {
-    const forced = this.annotations.get('force-ssl-redirect') === 'true';
-    const secured = (this.ingress.spec?.tls ?? []).some(({ hosts = [] }) => hosts.includes(host));
-    const httpsRedirect = forced || (secured && this.annotations.get('ssl-redirect') !== 'false');
-    return httpsRedirect ? { ...common, httpsRedirect } : common;
+  private site(host: string): Pick<Route, 'origin' | 'ports' | 'host' | 'httpsRedirect'> {
+    const secured = this.tlsHosts.has(host) || this.tlsHosts.has(host.replace(/^[^.]+/, '*'));
+    const httpsRedirect = this.has('force-ssl-redirect') || (secured && !isFalse(this.annotations.get('ssl-redirect')));
+    return { origin: this.origin, ports: this.ports, host, httpsRedirect };
   }
 
-  private targetOf({ service }: IngressBackend): Target | undefined {
+  private targetOf(backend: IngressBackend | undefined): Target | undefined {
+    const service = backend?.service;
     if (!service) {
       this.problem('RouteNotUsed', 'only Services can be backends, not other resources');
       return undefined;
     }
     const port = service.port?.number ?? service.port?.name;
     if (port === undefined) return undefined;
-    return { service: `${this.ingress.metadata.namespace}/${service.name}`, port, weight: 1 };
+    return { service: `${this.origin.namespace}/${service.name}`, port, weight: 1 };
   }
 
-  private auth(): RouteOptions['auth'] | 'broken' {
+  private basicAuth(): RouteOptions['auth'] | 'unusable' {
     const reference = this.annotations.get('auth-secret');
     if (this.annotations.get('auth-type') !== 'basic' || reference === undefined) return undefined;
-    const own = this.ingress.metadata.namespace ?? '';
+    const own = this.origin.namespace;
     const [namespace = own, name = ''] = reference.includes('/') ? reference.split('/') : [own, reference];
-    // A Secret of another namespace is not this Ingress's to use.
+    // An Ingress may not use another namespace's Secret.
     const secret = namespace === own ? this.secretOf(namespace, name) : undefined;
-    const users = secret && usersOf(secret, this.annotations.get('auth-secret-type') === 'auth-map');
-    if (users && users.length > 0)
-      return { realm: this.annotations.get('auth-realm') ?? 'Authentication Required', users };
+    const users = secret ? usersOf(secret, this.annotations.get('auth-secret-type') === 'auth-map') : [];
+    if (users.length > 0) return { realm: this.annotations.get('auth-realm') || 'Authentication Required', users };
     const why = secret
-      ? 'has no password that can be used (make them by htpasswd -B; its MD5 is not supported)'
-      : `is not in the namespace ${own}`;
+      ? 'has no usable password (use htpasswd -B with a cost of at most 12; MD5 is not supported)'
+      : `does not exist in namespace ${own}`;
     this.problem('RouteNotUsed', `auth-secret: Secret ${reference} ${why}`);
-    return 'broken';
+    return 'unusable';
+  }
+
+  private has(flag: string): boolean {
+    return isTrue(this.annotations.get(flag));
+  }
+
+  private problem(reason: string, message: string): void {
+    this.problems.push({ owner: this.origin.owner, reason, message });
   }
 }
 
-const decoded = (secret: Secret, key: string) => Buffer.from(secret.data?.[key] ?? '', 'base64').toString('utf8');
-
-/** `name:hash` lines, or a key a user; only hashes that crypt(3) knows. */
-function usersOf(secret: Secret, map: boolean): (readonly [string, string])[] {
-  const pairs = map
-    ? Object.keys(secret.data ?? {}).map((name) => [name, decoded(secret, name).trim()] as const)
-    : decoded(secret, 'auth')
-        .split(/\r?\n/)
-        .map((line) => [line.slice(0, line.indexOf(':')), line.slice(line.indexOf(':') + 1).trim()] as const);
-  return pairs.filter(([name, hash]) => /^[^\s:]+$/.test(name) && /^\$(2[abxy]|5|6|y)\$[\w./$=,]+$/.test(hash));
-}
-
-export function pemOf(secret: Secret): string | { readonly problem: string } {
-  const [certificate, key] = [decoded(secret, 'tls.crt'), decoded(secret, 'tls.key')];
-  try {
-    if (!new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key))) {
-      return { problem: 'has a key that does not belong to its certificate' };
-    }
-  } catch {
-    return { problem: 'has no certificate and key in tls.crt and tls.key' };
-  }
-  return `${certificate.trim()}\n${key.trim()}\n`;
-}
-
-function isRegex(text: string): boolean {
-  try {
-    return new RegExp(text) instanceof RegExp;
-  } catch {
-    return false;
-  }
+function pathProblem(path: string, regex: boolean): string | undefined {
+  if (/\s/.test(path)) return 'contains white space';
+  if (regex) return regexProblem(path);
+  return path.startsWith('/') ? undefined : 'does not start with a slash';
 }

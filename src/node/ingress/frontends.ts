@@ -1,26 +1,54 @@
-/** Where HAProxy listens and how it begins with a request, whatever routes there are. Pure. */
-import type { ConfigurationOptions } from './configuration.js';
+/** The global settings and the frontends: where HAProxy listens, and what it does to every request. Paths are relative to its directory. Pure. */
+import type { LuaScript } from './backend-rules.js';
+import { listFile } from './certificate-list.js';
+import {
+  acl,
+  conf,
+  EMPTY,
+  identifier,
+  joined,
+  lines,
+  network,
+  port as portOf,
+  quoted,
+  type Fragment,
+  type Line,
+} from './emitter.js';
 import { GROUP, type Matching } from './matching.js';
 import type { ListenPort } from './routes.js';
-import { lines, quoted, type Line } from './text.js';
+import type { ProxySettings } from './settings.js';
 
-type PathOf = (file: string) => string;
+/** Without `maxconn` HAProxy sizes its tables for the service's limit of a million open files, which takes 68 MB. */
+export const DEFAULT_MAX_CONNECTIONS = 20_000;
 
-/** `scripts` are lines that load what some routes need. */
-export function head({ directory, accessLog }: ConfigurationOptions, path: PathOf, scripts: readonly Line[]): Line[] {
-  const log = accessLog === undefined ? '' : `\n  log global\n  log-format ${quoted(ACCESS_LOG)}`;
+/** Appended to a backend's name in the maps, so the redirect to https can change without a reload. */
+export const HTTPS_ONLY = conf`:https`;
+
+/** There is no `hard-stop-after`: it would cut active connections. Old workers are limited in old-workers.ts. */
+export function head(settings: ProxySettings, scripts: ReadonlyMap<LuaScript, string>): Line[] {
+  const { accessLog, maxConnections = DEFAULT_MAX_CONNECTIONS } = settings;
   return [
-    ...lines(`
+    ...lines(conf`
 global
   expose-experimental-directives
-  stats socket ${path('admin.sock')} mode 600 level admin expose-fd listeners
-  crt-base ${quoted(directory)}
-  hard-stop-after 10m
+  stats socket unix@run/admin.sock mode 600 level admin expose-fd listeners
+  maxconn ${maxConnections}
+  no strict-limits
+  httpclient.ssl.verify none
+  tune.ssl.cachesize 5000
   tune.ssl.default-dh-param 2048
   ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
-  ssl-default-server-options ssl-min-ver TLSv1.2${accessLog === undefined ? '' : `\n  log ${quoted(accessLog)} format rfc3164 local0`}`),
-    ...scripts,
-    ...lines(`
+  ssl-default-server-options ssl-min-ver TLSv1.2
+.if feature(LUA) && version_atleast(3.2)
+  tune.lua.bool-sample-conversion normal
+.endif`),
+    ...(accessLog === undefined ? [] : lines(conf`  log ${quoted(accessLog)} format rfc3164 local0`)),
+    ...[...scripts]
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .flatMap(([name, owner]) =>
+        lines(conf`  ${name === 'mirror' ? conf`lua-load` : conf`lua-load-per-thread`} ${identifier(name)}.lua`, owner),
+      ),
+    ...lines(conf`
 
 defaults tcp
   mode tcp
@@ -39,146 +67,180 @@ defaults http
   timeout server 60s
   timeout http-request 10s
   timeout http-keep-alive 75s
-  timeout tunnel 1h${log}`),
+  timeout tunnel 1h`),
+    ...(accessLog === undefined ? [] : [conf`log global`, conf`log-format ${quoted(ACCESS_LOG)}`].map(indented)),
   ];
 }
 
-export interface Front {
+export interface Frontends {
   readonly ports: readonly ListenPort[];
-  readonly ipv6: boolean;
-  /** Of those with TLS: where some names are passed on as they come. */
-  readonly passed: ReadonlySet<number>;
-  readonly maps: Matching['maps'];
-  readonly rules: Matching['rules'];
-  readonly addresses: Matching['addresses'];
-  /** Whether a route sends clients to another address. */
-  readonly redirects: boolean;
+  /** Ports on which TLS is passed through for some hosts. */
+  readonly passthroughPorts: ReadonlySet<number>;
+  readonly matching: Matching;
   readonly canaries: readonly Line[];
-  readonly path: PathOf;
 }
 
-/** Between a port where TLS is passed on and the frontend that ends the rest of it. */
-const inner = (port: number) => `abns@skein-ingress-${port}`;
+const indented = (content: Fragment): Line => ({ content: conf`  ${content}` });
 
-/** In sockets of their own, so that clients with IPv4 are seen with their addresses as they are. */
-const binds = (port: number, ipv6: boolean, how = ''): string[] =>
-  [`:${port}`, ...(ipv6 ? [`:::${port} v6only`] : [])].map((where) => `  bind ${where}${how}`);
+/** Leads from a port with passthrough to the frontend that terminates the remaining connections. */
+const innerSocket = (port: number) => conf`unix@run/tls-${port}.sock`;
+export const innerBackend = (port: number) => conf`inner_${port}`;
 
-export function frontends({ ports, ipv6, passed, maps, rules, addresses, redirects, canaries, path }: Front): Line[] {
-  const listening = ports.flatMap(({ port, tls }) => {
-    const secure = ` ssl crt-list ${path(`certificates-${port}.list`)} alpn h2,http/1.1`;
-    if (!tls) return binds(port, ipv6);
-    return passed.has(port) ? [`  bind ${inner(port)} accept-proxy${secure}`] : binds(port, ipv6, secure);
+/**
+ * IPv6 has its own socket, so IPv4 clients keep their plain addresses. A listener is named after its port, because the PROXY protocol
+ * replaces the destination port.
+ */
+const binds = (port: number, { ipv6 }: ProxySettings, options = EMPTY): Fragment[] =>
+  [conf`:${portOf(port)}`, ...(ipv6 ? [conf`:::${port} v6only`] : [])].map(
+    (at) => conf`bind ${at} name ${port}${options}`,
+  );
+
+function trustedProxyAcl({ trustedProxies = [], proxyProtocol }: ProxySettings): Fragment[] {
+  if (trustedProxies.length === 0) return [];
+  const expect = proxyProtocol ? [conf`tcp-request connection expect-proxy layer4 if trusted`] : [];
+  return [...acl(conf`trusted`, conf`src`, trustedProxies.map(network)), ...expect];
+}
+
+export function frontends({ ports, passthroughPorts, matching, canaries }: Frontends, settings: ProxySettings): Line[] {
+  const listeners = ports.flatMap(({ port, tls }) => {
+    if (!tls) return binds(port, settings);
+    const secure = conf` ssl crt-list ${listFile(port)} alpn h2,http/1.1`;
+    if (!passthroughPorts.has(port)) return binds(port, settings, secure);
+    return [conf`bind ${innerSocket(port)} name ${port} mode 600 accept-proxy${secure}`];
   });
-  const challenge = `var(txn.path),field(4,/),map_str(${path('challenges.map')})`;
+  const challenge = conf`var(txn.path),field(4,/),map_str(challenges.map)`;
   return [
-    ...[...passed].flatMap((port) => passing(port, ipv6, path)),
-    ...lines(`
-frontend web from http
-${listening.join('\n')}
+    ...[...passthroughPorts].flatMap((port) => passthroughFrontend(port, settings)),
+    ...lines(conf`
+
+frontend web from http`),
+    ...[...listeners, ...trustedProxyAcl(settings)].map(indented),
+    ...lines(conf`
   tcp-request session set-var-fmt(sess.client) %[src]
-  tcp-request session set-var-fmt(sess.port) %[dst_port]
-  http-request set-var(txn.odd) bool(true) if { url -m sub /. // %2e %2E '#' }
-  http-request normalize-uri fragment-strip if ${found('odd')}
-  http-request set-path %[path,regsub(%2e,.,ig)] if ${found('odd')}
-  http-request normalize-uri path-strip-dot if ${found('odd')}
-  http-request normalize-uri path-strip-dotdot full if ${found('odd')}
-  http-request normalize-uri path-merge-slashes if ${found('odd')}
+  tcp-request session set-var-fmt(sess.client_port) %[dst_port]
+  tcp-request session set-var(sess.port) so_name
+  http-request set-var(txn.unclean) bool(true) if { url -m sub /. // %2e %2E '#' }
+  http-request normalize-uri fragment-strip if { var(txn.unclean) -m found }
+  http-request set-path %[path,regsub(%2e,.,ig)] if { var(txn.unclean) -m found }
+  http-request normalize-uri path-strip-dot if { var(txn.unclean) -m found }
+  http-request normalize-uri path-strip-dotdot full if { var(txn.unclean) -m found }
+  http-request normalize-uri path-merge-slashes if { var(txn.unclean) -m found }
   http-request set-var(txn.path) path
   http-request return status 200 content-type text/plain lf-string %[${challenge}] if { path_beg /.well-known/acme-challenge/ } { ${challenge} -m found }
-  http-request del-header X-Forwarded- -m beg
-  http-request add-header X-Forwarded-For %[var(sess.client)]
-  http-request set-header X-Real-IP %[var(sess.client)]
-  http-request add-header X-Forwarded-Host %[req.hdr(host)]
-  http-request add-header X-Forwarded-Port %[var(sess.port)]
-  http-request add-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
+  http-request set-var(txn.scheme) ssl_fc,iif(https,http)`),
+    ...forwardedHeaderRules(settings).map((rule) => indented(conf`http-request ${rule}`)),
+    ...lines(conf`
   http-request disable-l7-retry unless { method GET HEAD OPTIONS }
   http-request set-var(txn.host) req.hdr(host),field(1,:),lower`),
-    ...(redirects ? lines('  http-request set-var-fmt(txn.elsewhere) :%[dst_port] unless { dst_port 80 443 }') : []),
-    ...siteRules(maps, addresses, path),
-    ...routeRules(maps, rules, path),
+    ...siteRules(matching.addresses),
+    ...routeRules(matching.rules),
+    ...lines(conf`
+  http-request redirect scheme https code 308 if { var(txn.route) -m end ${HTTPS_ONLY} } !{ var(txn.scheme) -m str https }`),
     ...canaries,
-    ...lines(`
-  use_backend %[var(txn.route)] if ${found('route')}
-  default_backend nothing`),
+    ...lines(conf`
+  use_backend %[var(txn.route),field(1,:)] if { var(txn.route) -m found }
+  default_backend not_found
+
+backend not_found from http
+  http-request return status 404 content-type text/plain string "404 page not found"`),
   ];
 }
 
-const found = (name: string) => `{ var(txn.${name}) -m found }`;
+/** Proxies in a row whose addresses are skipped in `X-Forwarded-For`. */
+const PROXY_HOPS = [1, 2, 3, 4, 5];
 
-/** Port and host by which the request is looked for: the name itself, the wildcard above it, or any. Only what there is costs time. */
-function siteRules({ hosts, wildcards }: Matching['maps'], addresses: readonly string[], path: PathOf): Line[] {
-  const map = `map_str(${path('hosts.map')})`;
-  const own = addresses.length > 0;
-  const [door, text] = own ? ['var(txn.door)', '%[var(txn.door)]'] : ['var(sess.port)', '%[var(sess.port)]'];
-  const doors = [
-    `set-var-fmt(txn.door) %[dst]@%[dst_port] if { dst ${addresses.join(' ')} }`,
-    `set-var-fmt(txn.door) %[dst_port] unless ${found('door')}`,
+/** The client is the last address in `X-Forwarded-For` that is not a trusted proxy. Anything before it could be forged. */
+function forwardedHeaderRules({ trustedProxies = [] }: ProxySettings): Fragment[] {
+  const send = (client: Fragment, host: Fragment, port: Fragment) => [
+    conf`del-header X-Forwarded- -m beg`,
+    conf`add-header X-Forwarded-For %[${client}]`,
+    conf`set-header X-Real-IP %[${client}]`,
+    conf`add-header X-Forwarded-Host %[${host}]`,
+    conf`add-header X-Forwarded-Port %[${port}]`,
+    conf`add-header X-Forwarded-Proto %[var(txn.scheme)]`,
   ];
-  const rules = [...(own ? doors : []), `set-var(txn.site) ${door},concat(:,txn.host),${map}`];
-  if (hosts.some(({ text }) => text.includes(':*.'))) {
-    const above = 'var(txn.host),regsub(^[^.]+,*)';
-    rules.push(
-      `set-var-fmt(txn.above) ${text}:%[${above}] unless ${found('site')}`,
-      `set-var(txn.site) var(txn.above),${map} unless ${found('site')}`,
-    );
-  }
-  if (wildcards.length > 0) {
-    rules.push(
-      `set-var(txn.site) ${door},concat(:,txn.host),map_reg(${path('wildcards.map')}) unless ${found('site')}`,
-    );
-  }
-  rules.push(`set-var(txn.site) ${door},concat(:*),${map} unless ${found('site')}`);
-  return rules.map((text) => ({ text: `  http-request ${text}` }));
+  if (trustedProxies.length === 0)
+    return send(conf`var(sess.client)`, conf`req.hdr(host)`, conf`var(sess.client_port)`);
+  const schemeRules = (scheme: Fragment, port: number) => {
+    const condition = conf`if trusted { req.hdr(x-forwarded-proto,1) -m str -i ${scheme} }`;
+    return [
+      conf`set-var(txn.scheme) str(${scheme}) ${condition}`,
+      conf`set-var(txn.client_port) int(${port}) ${condition}`,
+    ];
+  };
+  return [
+    conf`set-var(txn.client_host) req.hdr(host)`,
+    conf`set-var(txn.client_port) var(sess.client_port)`,
+    ...schemeRules(conf`http`, 80),
+    ...schemeRules(conf`https`, 443),
+    conf`set-var(txn.client_host) req.hdr(x-forwarded-host,1) if trusted`,
+    conf`set-var(txn.client_port) req.hdr_val(x-forwarded-port,1) if trusted`,
+    ...PROXY_HOPS.map((hop) => conf`set-src req.hdr_ip(x-forwarded-for,-${hop}) if trusted`),
+    ...send(conf`src`, conf`var(txn.client_host)`, conf`var(txn.client_port)`),
+  ];
 }
 
-/** Exact paths, then patterns, then prefixes; a group none of whose routes fits leaves the request to what comes after it. */
-function routeRules(maps: Matching['maps'], rules: Matching['rules'], path: PathOf): Line[] {
+/** Finds the site: the host itself, the wildcard above it, a wildcard of any depth, or the catch-all. */
+function siteRules(addresses: readonly Fragment[]): Line[] {
+  const listener = addresses.length > 0 ? conf`var(txn.listener)` : conf`var(sess.port)`;
+  const unlessFound = conf`unless { var(txn.site) -m found }`;
+  const byAddress = [
+    ...acl(conf`own_address`, conf`dst`, addresses),
+    conf`http-request set-var(txn.listener) var(sess.port)`,
+    conf`http-request set-var-fmt(txn.listener) %[dst]@%[var(sess.port)] if own_address`,
+  ];
+  return [
+    ...(addresses.length > 0 ? byAddress : []),
+    conf`http-request set-var(txn.site) ${listener},concat(:,txn.host),map_str(hosts.map)`,
+    conf`http-request set-var(txn.wildcard) var(txn.host),regsub(^[^.]+,*) ${unlessFound}`,
+    conf`http-request set-var(txn.site) ${listener},concat(:,txn.wildcard),map_str(hosts.map) ${unlessFound}`,
+    conf`http-request set-var(txn.site) ${listener},concat(:,txn.host),map_reg(wildcards.map) ${unlessFound}`,
+    conf`http-request set-var(txn.site) ${listener},concat(:*),map_str(hosts.map) ${unlessFound}`,
+  ].map(indented);
+}
+
+/** Exact paths, then patterns, then prefixes. A group in which no route matches leaves the request to the next stage. */
+function routeRules(rules: Matching['rules']): Line[] {
   const stages = [
-    ['exact', 'var(txn.site),concat(,txn.path)', 'map_str'],
-    ['regex', 'var(txn.site),concat(,txn.path)', 'map_reg'],
-    ['prefix', 'var(txn.site),concat(,txn.path,/)', 'map_beg'],
+    ['exact', conf`concat(,txn.path),map_str(exact.map)`],
+    ['regex', conf`concat(,txn.path),map_reg(regex.map)`],
+    ['prefix', conf`concat(,txn.path,/),map_beg(prefix.map)`],
   ] as const;
-  const all: Line[] = [];
   let grouped = false;
-  for (const [name, key, kind] of stages) {
-    if (maps[name].length === 0) continue;
-    const text = `  http-request set-var(txn.route) ${key},${kind}(${path(`${name}.map`)})`;
-    all.push({ text: all.length === 0 ? text : `${text} unless ${found('route')}` });
-    if (grouped) all.push({ text: `${text} if { var(txn.route) -m beg ${GROUP} }` });
-    all.push(...rules[name]);
+  return stages.flatMap(([name, lookup]) => {
+    const open = joined([
+      conf`!{ var(txn.route) -m found }`,
+      ...(grouped ? [conf`|| { var(txn.route) -m beg ${GROUP} }`] : []),
+    ]);
     grouped ||= rules[name].length > 0;
-  }
-  return all;
+    return [indented(conf`http-request set-var(txn.route) var(txn.site),${lookup} if ${open}`), ...rules[name]];
+  });
 }
 
-/** The name that a client asks for decides; without a passage the connection is ended here as on any other port. */
-function passing(port: number, ipv6: boolean, path: PathOf): Line[] {
-  const map = `map_str(${path('passages.map')})`;
-  return lines(`
-frontend tls_${port} from tcp
-${binds(port, ipv6).join('\n')}
+/** SNI decides. A connection for any other host is terminated as on every other port. */
+function passthroughFrontend(port: number, settings: ProxySettings): Line[] {
+  return [
+    ...lines(conf`
+
+frontend tls_${port} from tcp`),
+    ...[...binds(port, settings), ...trustedProxyAcl(settings)].map(indented),
+    ...lines(conf`
   tcp-request inspect-delay 5s
   tcp-request content set-var-fmt(txn.name) ${port}:%[req.ssl_sni,lower] if { req.ssl_hello_type 1 }
-  tcp-request content set-var-fmt(txn.above) ${port}:%[req.ssl_sni,lower,regsub(^[^.]+,*)] if { req.ssl_hello_type 1 }
+  tcp-request content set-var-fmt(txn.wildcard) ${port}:%[req.ssl_sni,lower,regsub(^[^.]+,*)] if { req.ssl_hello_type 1 }
   tcp-request content accept if { req.ssl_hello_type 1 }
-  use_backend %[var(txn.name),${map}] if { var(txn.name),${map} -m found }
-  use_backend %[var(txn.above),${map}] if { var(txn.above),${map} -m found }
-  default_backend inner_${port}
+  use_backend %[var(txn.name),map_str(passthrough.map)] if { var(txn.name),map_str(passthrough.map) -m found }
+  use_backend %[var(txn.wildcard),map_str(passthrough.map)] if { var(txn.wildcard),map_str(passthrough.map) -m found }
+  default_backend ${innerBackend(port)}
 
-backend inner_${port} from tcp
-  server here ${inner(port)} send-proxy-v2
-`);
+backend ${innerBackend(port)} from tcp
+  server here ${innerSocket(port)} send-proxy-v2`),
+  ];
 }
-
-export const NOTHING = lines(`
-
-backend nothing from http
-  http-request return status 404 content-type text/plain string "404 page not found"`);
 
 const ACCESS_LOG = [
   '{"time":"%[date,utime(%Y-%m-%dT%H:%M:%SZ)]"',
-  '"client":"%ci"',
+  '"client":"%[src]"',
   '"method":"%HM"',
   '"host":"%[var(txn.host),json(utf8s)]"',
   '"path":"%[var(txn.path),json(utf8s)]"',

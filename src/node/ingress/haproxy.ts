@@ -1,216 +1,217 @@
 /**
- * Runs HAProxy: checks a configuration before anybody serves by it, starts the process or lets it take the new one over without a
- * connection lost, and tells it of pods that come and go. The process is a daemon: it serves on while the agent is away, and the next
- * agent finds it by its pid file.
+ * Runs HAProxy without root: checks a configuration, then starts the process or reloads it without losing a connection. HAProxy is a
+ * daemon, so it keeps serving while the agent is stopped, and the next agent finds it by its pid file.
  *
- * Calls must not overlap; the caller sees to it.
+ * Its directory belongs to the agent and is read-only to HAProxy; only `run/`, with the sockets and the pid file, is HAProxy's own.
+ * Calls must not overlap.
  */
-import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { createConnection } from 'node:net';
+import { chmod, chown, copyFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../host/command.js';
-import type { Configuration } from './configuration.js';
-import { commandsFor } from './runtime.js';
+import type { CommandResult } from '../../host/command.js';
+import type { Configuration, ProxyState } from './configuration.js';
+import { conf } from './emitter.js';
+import {
+  commandLineOf,
+  haproxyAccount,
+  isHaproxyOf,
+  unprivileged,
+  type Account,
+  type HaproxyDeps,
+  type HaproxyDirectories,
+} from './haproxy-process.js';
+import { Master, SERVING } from './haproxy-master.js';
+import { excessWorkers } from './old-workers.js';
+import { HaproxyError, socketSender, update, type Send } from './runtime-api.js';
 import { keepSessionPriority } from './session-priority.js';
 
-export interface HaproxyDeps {
-  readonly clock: Clock;
-  readonly command: Command;
-}
-
-export type Applied =
+export type Checked =
   | { readonly ok: true }
-  /** `owners` are the objects whose lines are wrong; when there are none the fault is not theirs. */
+  /** `owners` are the objects whose lines HAProxy named, with its message for each. */
   | { readonly ok: false; readonly reason: string; readonly owners: ReadonlyMap<string, string> };
 
-/** The configuration that was taken last; the other one may have been refused. */
-const SERVING = 'serving.cfg';
-const RELOAD_MS = 10_000;
-const EXEC_TRIES = 5;
-const EXEC_MS = 20;
-const ASK_TIMEOUT_MS = 5_000;
-/** Commands in one question; the process reads 16 KiB at a time. */
-const COMMANDS_AT_ONCE = 40;
-const MAX_ANSWER_BYTES = 1024 * 1024;
-
-export class HaproxyError extends Error {
-  readonly code = 'ERR_HAPROXY';
-}
+const RELOAD_TIMEOUT_MS = 30_000;
+const GENERATED = /\.(?:pem|map|list|lua|cfg)$/;
 
 export class Haproxy {
-  private master: number | undefined;
+  private readonly directory: string;
+  private readonly current: Master;
+  private readonly legacy: Master | undefined;
+  private readonly sendToMaster: Send;
+  private account: Account | undefined;
+  private lua: boolean | undefined;
+  private readonly written = new Map<string, string>();
 
   constructor(
     private readonly deps: HaproxyDeps,
-    private readonly directory: string,
-  ) {}
+    { directory, legacyDirectory }: HaproxyDirectories,
+  ) {
+    this.directory = directory;
+    this.sendToMaster = socketSender(deps.clock, join(directory, 'run/master.sock'));
+    this.current = new Master(deps, directory, join(directory, 'run'));
+    this.legacy = legacyDirectory === undefined ? undefined : new Master(deps, legacyDirectory, legacyDirectory);
+  }
 
-  /** Serves by the configuration from now on, or changes nothing. */
-  async apply(configuration: Configuration): Promise<Applied> {
-    const applied = await this.takeOver(configuration);
-    if (!applied.ok) return applied;
+  async hasLua(): Promise<boolean> {
+    if (this.lua === undefined) {
+      await this.prepare();
+      const { code, stdout, stderr } = await this.run(['-vv']);
+      if (code !== 0) throw new HaproxyError(`cannot run haproxy: ${stderr.trim()}`);
+      this.lua = stdout.includes('+LUA');
+    }
+    return this.lua;
+  }
+
+  /** Writes the configuration and has HAProxy check it. The running process is not affected. */
+  async check(configuration: Configuration): Promise<Checked> {
+    await this.write(configuration.files);
+    const result = await this.run(['-c', '-f', this.path('haproxy.cfg')]);
+    return result.code === 0 ? { ok: true } : rejectionOf(result, configuration);
+  }
+
+  /** Serves the configuration that was checked last. */
+  async load(): Promise<void> {
+    const master = await this.current.pid();
+    await (master === undefined ? this.start() : this.reload(master));
     await copyFile(this.path('haproxy.cfg'), this.path(SERVING));
-    const pid = await this.pid();
+    await this.deleteGenerated(this.directory, (name) => name !== SERVING && !this.written.has(name));
+    await this.stopLegacy();
+    const pid = await this.current.pid();
     if (pid !== undefined) await keepSessionPriority(pid);
-    return applied;
   }
 
-  private async takeOver(configuration: Configuration): Promise<Applied> {
-    const { command } = this.deps;
-    await this.write(configuration);
-    const check = await command.run('haproxy', ['-c', '-f', this.path('haproxy.cfg')]);
-    if (check.code !== 0) return faults(check.stderr + check.stdout, configuration);
-    const pid = await this.pid();
-    if (pid === undefined) {
-      const files = ['-f', this.path('haproxy.cfg'), '-p', this.path('pid')];
-      const started = await command.run('haproxy', ['-W', '-D', ...files]);
-      if (started.code !== 0) return faults(started.stderr, configuration);
-      return (await this.isKnown()) ? { ok: true } : { ok: false, reason: 'HAProxy did not start', owners: new Map() };
+  /** Applies what needs no reload. Throws if the process is gone or refuses. */
+  async update(running: ProxyState, wanted: ProxyState): Promise<ProxyState> {
+    await this.current.send(conf`show info`);
+    return update(this.current.send, running, wanted);
+  }
+
+  /** Returns how many were stopped. */
+  async stopExcessWorkers(limit?: number): Promise<number> {
+    const pids = await excessWorkers(this.sendToMaster, limit);
+    for (const pid of pids) {
+      // The list comes from an unprivileged process.
+      if (isHaproxyOf(await commandLineOf(pid), this.directory))
+        await this.deps.command.run('kill', ['-TERM', String(pid)]);
     }
-    const before = await this.worker().catch(() => undefined);
-    await command.run('kill', ['-USR2', String(pid)]);
-    return (await this.isReplaced(before))
-      ? { ok: true }
-      : { ok: false, reason: 'HAProxy did not take the new configuration over', owners: new Map() };
+    return pids.length;
   }
 
-  /** Brings what a running process can be told up to date. Throws {@link HaproxyError} when it knows other things. */
-  async update(before: Configuration, after: Configuration): Promise<void> {
-    await this.tell(commandsFor(before, after, (name) => this.path(name)));
-  }
-
-  private async tell(commands: readonly string[]): Promise<void> {
-    for (let i = 0; i < commands.length; i += COMMANDS_AT_ONCE) {
-      const answer = await this.ask(commands.slice(i, i + COMMANDS_AT_ONCE).join(';'));
-      const wrong = answer.split('\n').find((line) => /^(No such|Unknown|Require|Invalid|Cannot|Can't)/i.test(line));
-      if (wrong !== undefined) throw new HaproxyError(`HAProxy refused a change: ${wrong}`);
-    }
-  }
-
-  /** True while the process serves. */
-  async isAlive(): Promise<boolean> {
-    return (await this.pid()) !== undefined && (await this.worker().catch(() => '')) !== '';
-  }
-
-  /** Where it listens, also while it is too busy to answer; nowhere when it does not run. */
+  /** Where it listens, even while it is too busy to answer; nowhere if it is not running. */
   async ports(): Promise<ReadonlySet<number>> {
-    if ((await this.pid()) === undefined) return new Set();
-    const text = await readFile(this.path(SERVING), 'utf8').catch(() => '');
-    return new Set([...text.matchAll(/^ {2}bind :(\d+)/gm)].map(([, port]) => Number(port)));
+    return new Set([...(await this.current.ports()), ...((await this.legacy?.ports()) ?? [])]);
   }
 
-  /** Ends the process, connections that are under way after it. Repeatable. */
+  /** Stops listening. The process exits once its connections have ended. Idempotent. */
   async stop(): Promise<void> {
-    const { clock, command } = this.deps;
-    const until = clock.monotonicMs() + RELOAD_MS;
-    for (let pid = await this.pid(); pid !== undefined; pid = await this.pid()) {
-      // Again, since a process that is just taking over from another one does not hear it.
-      await command.run('kill', [clock.monotonicMs() < until ? '-USR1' : '-TERM', String(pid)]);
-      await clock.sleep(100);
-      if (!(await this.isServing())) break;
+    await this.current.stop();
+    await this.deleteGenerated(this.directory, () => true);
+    this.written.clear();
+    await this.stopLegacy();
+  }
+
+  private async start(): Promise<void> {
+    const args = ['-W', '-D', '-f', this.path('haproxy.cfg'), '-p', 'run/pid', '-S', 'unix@run/master.sock,mode,600'];
+    // The kernel lets only processes of one user share a port, so the root process of an earlier release must stop listening first.
+    await this.legacy?.stop();
+    const started = await this.run(args, true);
+    if (started.code !== 0) throw new HaproxyError(`HAProxy did not start: ${alertsOf(started)[0] ?? started.stderr}`);
+    // The pid file appears a moment later. Until then its ports would look like another program's.
+    await this.waitFor(
+      'start',
+      async () => (await this.current.pid()) !== undefined && (await this.current.worker()) !== undefined,
+    );
+  }
+
+  private async reload(master: number): Promise<void> {
+    const before = await this.current.worker();
+    await this.deps.command.run('kill', ['-USR2', String(master)]);
+    await this.waitFor('reload', async () => ![undefined, before].includes(await this.current.worker()));
+  }
+
+  private async stopLegacy(): Promise<void> {
+    if (!this.legacy) return;
+    await this.legacy.stop();
+    await this.deleteGenerated(this.legacy.directory, (name) => name !== 'fallback.pem');
+  }
+
+  private async waitFor(what: string, condition: () => Promise<boolean>): Promise<void> {
+    const { clock } = this.deps;
+    for (const until = clock.monotonicMs() + RELOAD_TIMEOUT_MS; clock.monotonicMs() < until; await clock.sleep(10)) {
+      // The master ignores signals and commands until it has finished starting.
+      if ((await condition()) && (await this.sendToMaster(conf`show proc`).catch(() => '')) !== '') return;
     }
-    await rm(this.path('pid'), { force: true });
+    throw new HaproxyError(`HAProxy did not ${what} in time`);
+  }
+
+  private run(args: readonly string[], mayBind = false): Promise<CommandResult> {
+    return this.deps.command.run('env', [...unprivileged(this.directory, this.account, mayBind), 'haproxy', ...args]);
   }
 
   private path(name: string): string {
     return join(this.directory, name);
   }
 
-  private async write({ files }: Configuration): Promise<void> {
-    await mkdir(this.directory, { recursive: true, mode: 0o700 });
-    // Maps and certificates first: the configuration names them.
-    for (const [name, text] of [...files].toReversed()) await writeFile(this.path(name), text, { mode: 0o600 });
+  private async prepare(): Promise<void> {
+    this.account = await haproxyAccount();
+    if ((await mkdir(this.path('run'), { recursive: true, mode: 0o700 })) !== undefined) this.written.clear();
+    if (!this.account) return;
+    await chown(this.path('run'), this.account.uid, this.account.gid);
+    await chown(this.directory, 0, this.account.gid);
+    await chmod(this.directory, 0o750);
   }
 
-  /** The master process, if it is there and ours. It stays the same, while its file is away for a moment whenever it starts anew. */
-  private async pid(): Promise<number | undefined> {
-    if (this.master !== undefined && (await this.isOurs(this.master))) return this.master;
-    const pid = Number.parseInt(await readFile(this.path('pid'), 'utf8').catch(() => ''), 10);
-    this.master = pid > 1 && (await this.isOurs(pid)) ? pid : undefined;
-    return this.master;
-  }
-
-  /** Its file comes a moment after the process: who asked before would take its ports for another program's. */
-  private async isKnown(): Promise<boolean> {
-    const { clock } = this.deps;
-    for (const until = clock.monotonicMs() + RELOAD_MS; clock.monotonicMs() < until; await clock.sleep(10)) {
-      if ((await this.pid()) !== undefined) return true;
+  private async write(files: ReadonlyMap<string, string>): Promise<void> {
+    await this.prepare();
+    for (const name of this.written.keys()) if (!files.has(name)) this.written.delete(name);
+    for (const [name, text] of files) {
+      if (this.written.get(name) === text) continue;
+      this.written.delete(name);
+      await writeFile(this.path(name), text);
+      // Whatever the umask is: the directory keeps other users out.
+      await chmod(this.path(name), 0o644);
+      this.written.set(name, text);
     }
-    return false;
   }
 
-  private async isOurs(pid: number): Promise<boolean> {
-    for (let tries = 0; tries < EXEC_TRIES; tries++) {
-      const line = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => undefined);
-      if (line !== '') return line !== undefined && line.includes('haproxy') && line.includes(this.directory);
-      // It has none in the moment in which it becomes a new program, and after its end.
-      await this.deps.clock.sleep(EXEC_MS);
+  private async deleteGenerated(directory: string, isStale: (name: string) => boolean): Promise<void> {
+    for (const name of await readdir(directory).catch(() => [])) {
+      if (GENERATED.test(name) && isStale(name)) await rm(join(directory, name), { force: true });
     }
-    return false;
-  }
-
-  /** The process that serves. */
-  private async worker(): Promise<string> {
-    return /^Pid: (\d+)/m.exec(await this.ask('show info'))?.[1] ?? '';
-  }
-
-  /** False as soon as no new connection is taken, whatever is still under way. */
-  private async isServing(): Promise<boolean> {
-    const info = await this.ask('show info').catch(() => 'Stopping: 1');
-    return !info.includes('Stopping: 1');
-  }
-
-  private async isReplaced(before: string | undefined): Promise<boolean> {
-    const { clock } = this.deps;
-    const until = clock.monotonicMs() + RELOAD_MS;
-    while (clock.monotonicMs() < until) {
-      const now = await this.worker().catch(() => '');
-      if (now !== '' && now !== before) return true;
-      await clock.sleep(10);
-    }
-    return false;
-  }
-
-  private ask(command: string): Promise<string> {
-    return new Promise((resolve, reject) => {
-      const socket = createConnection(this.path('admin.sock'));
-      let answer = '';
-      const cancel = this.deps.clock.timer(ASK_TIMEOUT_MS, () => socket.destroy(new HaproxyError('no answer in time')));
-      socket.setEncoding('utf8');
-      socket.on('data', (text: string) => {
-        answer += text;
-        if (answer.length > MAX_ANSWER_BYTES) socket.destroy(new HaproxyError('the answer is too long'));
-      });
-      socket.on('error', reject);
-      socket.on('close', () => {
-        cancel();
-        resolve(answer);
-      });
-      socket.end(`${command}\n`);
-    });
   }
 }
 
-/** A message without where HAProxy found it. */
-function meaningOf(alert: string): string {
-  if (alert.includes("unknown keyword 'lua-load")) {
-    return 'this HAProxy was built without Lua, which auth-url and copies of requests need';
-  }
-  return alert.replace(/^.*?\) *: (config : )?(parsing \[[^\]]*\] : )?/, '').trim();
+/** Without the prefix that says where HAProxy found the problem. */
+function messageOf(alert: string): string {
+  if (alert.includes("unknown keyword 'lua-load"))
+    return 'this HAProxy was built without Lua, which auth-url and request mirroring need';
+  return alert
+    .split(' : ')
+    .slice(1)
+    .filter((part) => !/^(?:config$|parsing \[)/.test(part))
+    .join(' : ')
+    .trim();
 }
 
-/** Whose lines the messages name: `parsing [PATH/haproxy.cfg:36]`, `at line 2 of file 'PATH/regex.map'`. */
-function faults(text: string, { owners }: Configuration): Applied {
-  const found = new Map<string, string>();
-  const alerts = text.split('\n').filter((line) => line.includes('[ALERT]'));
-  for (const line of alerts) {
-    const message = meaningOf(line);
-    const inMap = /at line (\d+) of file '(?:[^']*\/)?([^'/]+)'/.exec(line);
-    const inText = /parsing \[(?:[^\]]*\/)?([^\]/]+):(\d+)\]/.exec(line);
-    const place = inMap ? `${inMap[2]}:${inMap[1]}` : inText ? `${inText[1]}:${inText[2]}` : '';
-    const owner = owners.get(place);
-    if (owner !== undefined && !found.has(owner)) found.set(owner, message);
+const alertsOf = ({ stdout, stderr }: CommandResult) =>
+  `${stderr}${stdout}`.split('\n').filter((line) => line.includes('[ALERT]'));
+
+/**
+ * Messages also quote users' text, so only two places count: the location at the start (`parsing [haproxy.cfg:36]`) and, if that line is
+ * skein's own, the last location in a map or certificate list (`at line 2 of file 'regex.map'`, `[certificates-443.list:2]`).
+ */
+function rejectionOf(result: CommandResult, configuration: Configuration): Checked {
+  const owners = new Map<string, string>();
+  const alerts = alertsOf(result);
+  for (const alert of alerts) {
+    const inConfiguration = /haproxy\.cfg:(\d+)\]/.exec(alert);
+    const inMap = [...alert.matchAll(/at line (\d+) of file '(\w+\.map)'/g)].at(-1);
+    const inList = [...alert.matchAll(/\[(certificates-\d+\.list):(\d+)\]/g)].at(-1);
+    const owner =
+      configuration.ownerOf('haproxy.cfg', Number(inConfiguration?.[1])) ??
+      configuration.ownerOf(inMap?.[2] ?? '', Number(inMap?.[1])) ??
+      configuration.ownerOf(inList?.[1] ?? '', Number(inList?.[2]));
+    if (owner !== undefined && !owners.has(owner)) owners.set(owner, messageOf(alert));
   }
-  return { ok: false, reason: meaningOf(alerts[0] ?? text), owners: found };
+  const reason = alerts[0] === undefined ? `haproxy -c failed: ${result.stderr.trim()}` : messageOf(alerts[0]);
+  return { ok: false, reason, owners };
 }

@@ -1,125 +1,211 @@
 /**
- * How a request finds its route: first its site (port and host, and before them an address that is a Gateway's own) by `hosts.map`, then in that site an exact path, a pattern, or the longest
- * prefix. Where a path has routes with conditions, the map names a group, and rules choose among its routes. Pure.
+ * How a request finds its route. `hosts.map` gives its site: port and host, preceded by the address if a Gateway has its own. Within the
+ * site come exact paths, then patterns, then the longest prefix. If a path has routes with conditions, the map names a group and rules
+ * choose within it. Pure.
  */
-import type { Condition, Route, RoutingTable } from './routes.js';
-import { escapeRegex, quoted, type Line } from './text.js';
+import {
+  conf,
+  confinedRegex,
+  escapeRegex,
+  fieldName,
+  hostname,
+  InvalidValueError,
+  ip,
+  joined,
+  mapWord,
+  MAX_REGEX_STEPS,
+  port,
+  quoted,
+  type Fragment,
+  type Line,
+} from './emitter.js';
+import { patternsOf } from './namespace-limits.js';
+import { hasAccessControl, type Condition, type ListenerHost, type Route } from './routes.js';
 
 type Match = Route['match'];
 
-export interface Matching {
-  readonly maps: Readonly<Record<'hosts' | 'wildcards' | Match, readonly Line[]>>;
-  /** Rules for the groups of each map, to come right after its lookup. */
-  readonly rules: Readonly<Record<Match, readonly Line[]>>;
-  /** Addresses that have sites of their own. */
-  readonly addresses: readonly string[];
+export interface MapEntry {
+  readonly key: Fragment;
+  readonly value: Fragment;
+  readonly owner?: string | undefined;
 }
 
-/** Begins the names of groups, and of no backend. */
-export const GROUP = '?';
+export interface Matching {
+  readonly maps: Readonly<Record<'hosts' | 'wildcards' | Match, readonly MapEntry[]>>;
+  /** The rules for the groups of each map, which come right after its lookup. */
+  readonly rules: Readonly<Record<Match, readonly Line[]>>;
+  /** Addresses that have sites of their own. */
+  readonly addresses: readonly Fragment[];
+}
+
+/** Starts the name of a group, and of no backend. */
+export const GROUP = conf`?`;
+
+/** The patterns that one namespace has on one site share this many backtracking steps for each request. */
+const STEPS_PER_SITE = 20_000;
+const MIN_STEPS = 200;
 
 interface Entry {
   readonly route: Route;
-  readonly backend: string;
+  readonly destination: Fragment;
+  readonly conditions: readonly Fragment[];
 }
 
 interface Place {
   readonly site: string;
   readonly match: Match;
-  /** Of a prefix always with a slash at its end: /a has /a/b, and not /ab. */
+  /** A prefix always ends in a slash: /a covers /a/b but not /ab. */
   readonly path: string;
-  readonly strict: boolean;
+  readonly key: Fragment;
   readonly entries: Entry[];
 }
 
-export function matching(
-  routes: readonly Route[],
-  hosts: NonNullable<RoutingTable['hosts']>,
-  usual: readonly number[],
-  backendOf: (route: Route) => string,
-): Matching {
-  const places = new Map<string, Place>();
-  const siteOf = (at: string | undefined, port: number, host: string) =>
-    `${at === undefined ? '' : `${at}@`}${port}:${host}`;
-  const sites = new Map(hosts.map(({ at, port, host }) => [siteOf(at, port, host), true]));
-  for (const route of routes) {
-    const { host, match, strict = false } = route;
-    const backend = backendOf(route);
-    const path = match === 'prefix' ? route.path.replace(/\/*$/, '/') : route.path;
-    for (const port of route.ports ?? usual) {
-      const site = siteOf(route.at, port, host);
-      sites.set(site, strict || sites.get(site) === true);
-      const key = `${match} ${site}${path}`;
-      const place = places.get(key) ?? { site, match, path, strict, entries: [] };
-      places.set(key, place);
-      place.entries.push({ route, backend });
+function siteOf(at: string | undefined, number: number, host: string): string {
+  const site = conf`${port(number)}:${host === '*' ? conf`*` : hostname(host)}`;
+  return (at === undefined ? site : conf`${ip(at)}@${site}`).text;
+}
+
+const budgetOf = ({ origin, host, ports }: Route) => `${origin.namespace} ${host} ${ports[0]}`;
+const longestFirst = (a: string, b: string) => b.length - a.length || (a < b ? -1 : 1);
+
+/** Collects routes. Everything that can be invalid is parsed as it is added, so the caller knows whose fault it is. */
+export class Matcher {
+  private readonly places = new Map<string, Place>();
+  /** True if a wildcard covers names of any depth, as in Gateway API. */
+  private readonly sites = new Map<string, boolean>();
+  private readonly addresses = new Set<string>();
+  private readonly guards: Line[] = [];
+  private readonly patterns = new Map<string, number>();
+
+  constructor(routes: readonly Route[]) {
+    for (const route of routes) {
+      this.patterns.set(budgetOf(route), (this.patterns.get(budgetOf(route)) ?? 0) + patternsOf(route));
     }
   }
-  const all = [...places.values()].toSorted((a, b) => b.path.length - a.path.length || (a.path < b.path ? -1 : 1));
-  const groups = new Groups(places);
-  const maps = { exact: [] as Line[], prefix: [] as Line[], regex: [] as Line[] };
-  for (const place of all) {
-    const owner = place.entries[0]?.route.owner;
-    maps[place.match].push({ text: `${keyOf(place)} ${groups.nameOf(place)}`, owner });
+
+  /** The backtracking steps that each pattern of this route may take. */
+  stepsOf(route: Route): number {
+    const share = Math.floor(STEPS_PER_SITE / (this.patterns.get(budgetOf(route)) || 1));
+    return Math.max(MIN_STEPS, Math.min(MAX_REGEX_STEPS, share));
   }
-  const names = [...sites.keys()].toSorted((a, b) => b.length - a.length || (a < b ? -1 : 1));
+
+  addHost({ at, port: number, host }: ListenerHost): void {
+    this.sites.set(siteOf(at, number, host), true);
+    if (at !== undefined) this.addresses.add(at);
+  }
+
+  addRoute(route: Route, destination: Fragment): void {
+    const { host, at, match, strict = false } = route;
+    const steps = this.stepsOf(route);
+    const conditions = (route.conditions ?? []).map((one) => conditionOf(one, steps));
+    const path = match === 'prefix' ? `${route.path.replace(/(?<!\/)\/+$/, '')}/` : route.path;
+    for (const number of route.ports) {
+      const site = siteOf(at, number, host);
+      const id = `${match} ${site} ${path}`;
+      const place = this.places.get(id) ?? { site, match, path, key: keyOf(site, path, route, steps), entries: [] };
+      this.places.set(id, place);
+      if (match === 'regex' && hasAccessControl(route.options)) this.guards.push(stepLimitGuard(site, route, steps));
+      place.entries.push({ route, destination, conditions });
+      this.sites.set(site, strict || this.sites.get(site) === true);
+    }
+    if (at !== undefined) this.addresses.add(at);
+  }
+
+  finish(): Matching {
+    const groups = new Groups(this.places);
+    const maps = { exact: [] as MapEntry[], prefix: [] as MapEntry[], regex: [] as MapEntry[] };
+    for (const place of [...this.places.values()].toSorted((a, b) => longestFirst(a.path, b.path))) {
+      maps[place.match].push({
+        key: place.key,
+        value: groups.nameOf(place),
+        owner: place.entries[0]?.route.origin.owner,
+      });
+    }
+    const sites = [...this.sites.keys()].toSorted(longestFirst);
+    const anyDepth = (site: string) => mapWord(`^${escapeRegex(site).replace(String.raw`\*`, '.+')}$`);
+    return {
+      maps: {
+        ...maps,
+        hosts: sites.map(mapWord).map((site) => ({ key: site, value: site })),
+        wildcards: sites
+          .filter((site) => this.sites.get(site) === true && site.includes(':*.'))
+          .map((site) => ({ key: anyDepth(site), value: mapWord(site) })),
+      },
+      rules: { ...groups.rules, regex: [...this.guards, ...groups.rules.regex] },
+      addresses: [...this.addresses].toSorted().map(ip),
+    };
+  }
+}
+
+/** Keys are a site followed by a path. The slash between them is required, or the path could extend the host name. */
+function keyOf(site: string, path: string, { match, strict = false }: Route, steps: number): Fragment {
+  if (match !== 'regex') {
+    if (!path.startsWith('/')) throw new InvalidValueError(path, 'does not start with a slash');
+    return mapWord(`${site}${path}`);
+  }
+  const context = { before: `${escapeRegex(site)}(?=/)`, after: strict ? '$' : '', ignoreCase: !strict, steps };
+  return mapWord(confinedRegex(path.replace(/^\^/, ''), context));
+}
+
+/**
+ * A pattern that runs out of steps does not match, so a crafted path could slip past a protected route to an open one. That is the case
+ * when neither the pattern nor its negation matches.
+ */
+function stepLimitGuard(site: string, { path, strict = false, origin }: Route, steps: number): Line {
+  const end = strict ? '$' : '';
+  const fails = (before: string, after: string) =>
+    conf`!{ var(txn.path) -m reg -- ${quoted(confinedRegex(path, { before, after, ignoreCase: !strict, steps }))} }`;
+  const applies = conf`{ var(txn.site) -m str -- ${quoted(site)} } { var(txn.path) -m found }`;
   return {
-    maps: {
-      ...maps,
-      hosts: names.map((name) => ({ text: `${name} ${name}` })),
-      // Names of any depth, for routes that want them; the longest wildcard first.
-      wildcards: names
-        .filter((name) => sites.get(name) === true && name.includes(':*.'))
-        .map((name) => ({ text: `^${escapeRegex(name).replace(String.raw`\*`, '.+')}$ ${name}` })),
-    },
-    rules: groups.rules,
-    addresses: [...new Set([...hosts, ...routes].flatMap(({ at }) => at ?? []))].toSorted(),
+    content: conf`  http-request deny status 400 if ${applies} ${fails('', end)} ${fails('(?!', `${end})`)}`,
+    owner: origin.owner,
   };
 }
 
-function keyOf({ site, match, path, strict }: Place): string {
-  if (match !== 'regex') return `${site}${path}`;
-  const pattern = path.replace(/^\^/, '');
-  return strict ? `^${escapeRegex(site)}(?:${pattern.replace(/\$$/, '')})$` : `(?i)^${escapeRegex(site)}${pattern}`;
-}
-
-/** Choices among routes of one path. Places with the same choice, such as the same host on two ports, share it. */
+/** Choices among the routes of one path. Places with the same choice, such as one host on two ports, share it. */
 class Groups {
   readonly rules = { exact: [] as Line[], prefix: [] as Line[], regex: [] as Line[] };
-  private readonly made = new Map<string, string>();
+  private readonly names = new Map<string, Fragment>();
 
   constructor(private readonly places: ReadonlyMap<string, Place>) {}
 
-  nameOf(place: Place): string {
+  nameOf(place: Place): Fragment {
     const choice = this.choiceOf(place);
     const [first] = choice;
-    if (first && conditionsOf(first) === 0) return first.backend;
-    const key = `${place.match} ${choice.map(({ backend, route }) => `${backend} ${JSON.stringify(route.conditions ?? [])}`).join(' ')}`;
-    const known = this.made.get(key);
-    if (known !== undefined) return known;
-    const name = `${GROUP}${this.made.size}`;
-    this.made.set(key, name);
-    for (const { route, backend } of choice) {
-      const holds = (route.conditions ?? []).map((one) => ` ${textOf(one)}`).join('');
-      const text = `  http-request set-var(txn.route) str(${backend}) if { var(txn.route) -m str ${name} }${holds}`;
-      this.rules[place.match].push({ text, owner: route.owner });
+    if (first?.conditions.length === 0) return first.destination;
+    const key = [place.match, ...choice.map((one) => joined([one.destination, ...one.conditions]).text)].join('\n');
+    const known = this.names.get(key);
+    if (known) return known;
+    const name = conf`${GROUP}${this.names.size}`;
+    this.names.set(key, name);
+    for (const { route, destination, conditions } of choice) {
+      // Named ACLs, because a line holds too few words for the 33 conditions that a match may have.
+      const owner = route.origin.owner;
+      const rules = this.rules[place.match];
+      const named = conditions.map((criterion) => {
+        const id = conf`${fieldName(place.match)}${rules.length}`;
+        rules.push({ content: conf`  acl ${id} ${criterion}`, owner });
+        return id;
+      });
+      const condition = joined([conf`{ var(txn.route) -m str ${name} }`, ...named]);
+      rules.push({ content: conf`  http-request set-var(txn.route) str(${destination}) if ${condition}`, owner });
     }
     return name;
   }
 
-  /** Those with more conditions first, up to one without any. A prefix goes on with the shorter prefixes that have it. */
+  /** Those with more conditions first, up to one without any. A prefix continues with the shorter prefixes that cover it. */
   private choiceOf({ site, match, path, entries }: Place): Entry[] {
     const choice: Entry[] = [];
     const add = (more: readonly Entry[]) => {
       for (const entry of more.toSorted((a, b) => rankOf(b) - rankOf(a))) {
         choice.push(entry);
-        if (conditionsOf(entry) === 0) return true;
+        if (entry.conditions.length === 0) return true;
       }
       return false;
     };
     if (add(entries) || match !== 'prefix') return choice;
     for (let shorter = parentOf(path); shorter !== undefined; shorter = parentOf(shorter)) {
-      const place = this.places.get(`prefix ${site}${shorter}`);
+      const place = this.places.get(`prefix ${site} ${shorter}`);
       if (place && add(place.entries)) break;
     }
     return choice;
@@ -127,17 +213,23 @@ class Groups {
 }
 
 /** `/a/b/` to `/a/`, and that to `/`. */
-const parentOf = (path: string) => (path === '/' ? undefined : path.replace(/[^/]*\/$/, ''));
+const parentOf = (path: string) =>
+  path === '/' ? undefined : path.slice(0, path.lastIndexOf('/', path.length - 2) + 1);
 
-const conditionsOf = ({ route }: Entry) => route.conditions?.length ?? 0;
-
-/** A method counts more than headers, and headers more than parameters of the query. */
+/** A method counts more than headers, and headers more than query parameters. */
 function rankOf({ route }: Entry): number {
   const weight = { method: 10_000, header: 100, query: 1 } as const;
   return (route.conditions ?? []).reduce((sum, { of }) => sum + weight[of], 0);
 }
 
-function textOf({ of, name, value, pattern }: Condition): string {
-  const sample = { method: 'method', header: `req.fhdr(${name})`, query: `url_param(${name}),url_dec` }[of];
-  return pattern ? `{ ${sample} -m reg -- ${quoted(`^(?:${value})$`)} }` : `{ ${sample} -m str -- ${quoted(value)} }`;
+function conditionOf({ of, name, value, pattern }: Condition, steps: number): Fragment {
+  const sample =
+    of === 'method'
+      ? conf`method`
+      : of === 'header'
+        ? conf`req.fhdr(${fieldName(name)})`
+        : conf`url_param(${fieldName(name)}),url_dec`;
+  return pattern
+    ? conf`${sample} -m reg -- ${quoted(confinedRegex(value, { after: '$', steps }))}`
+    : conf`${sample} -m str -- ${quoted(value)}`;
 }

@@ -1,4 +1,17 @@
-/** What an HTTP proxy is to do, whatever kind of object asked for it: the ground between Ingresses and HAProxy's configuration. */
+/** The routing table: what Ingresses and Gateway API objects are translated to, and what HAProxy's configuration is rendered from. */
+
+/** The object that an entry of the table comes from. */
+export interface Origin {
+  /** `namespace/name` of an Ingress, `Kind/namespace/name` of other objects. */
+  readonly owner: string;
+  readonly namespace: string;
+  /** Sorts older objects first. */
+  readonly age: string;
+  /** `namespace/name` of the Gateway that admitted it. Routes of one Gateway share its hosts. */
+  readonly gateway?: string | undefined;
+  /** The only other namespaces that may add paths to its hosts; all if undefined. */
+  readonly sharedWith?: readonly string[] | undefined;
+}
 
 /** A port of a Service, and its share of the requests. */
 export interface Target {
@@ -13,8 +26,6 @@ export interface RouteOptions {
   readonly protocol?: 'http' | 'h2c' | 'https' | 'h2';
   /** Instead of the pods; `$host`, `$request_uri` and `$scheme` stand for the request's. */
   readonly redirect?: { readonly code: 301 | 302 | 303 | 307 | 308; readonly location: string };
-  /** Plain requests are sent to https. */
-  readonly httpsRedirect?: boolean;
   /** Where a request for `/` is sent. */
   readonly appRoot?: string;
   /** Where a request is sent instead, part by part; what is not named stays as it is. */
@@ -32,9 +43,8 @@ export interface RouteOptions {
   readonly allow?: readonly string[];
   readonly deny?: readonly string[];
   readonly auth?: { readonly realm: string; readonly users: readonly (readonly [name: string, hash: string])[] };
-  /** Who is asked whether a request may pass. */
-  readonly gate?: Gate;
-  /** Nobody may pass, since what was to keep some out is not there. */
+  readonly forwardAuth?: ForwardAuth;
+  /** Every request gets 503, because an access control that the route asks for cannot be applied. */
   readonly closed?: boolean;
   readonly maxBodyBytes?: number;
   readonly connectTimeoutMs?: number;
@@ -45,9 +55,13 @@ export interface RouteOptions {
     readonly maxAgeSeconds?: number;
     readonly sameSite?: string;
     readonly secure?: boolean;
+    readonly path?: string;
+    readonly domain?: string;
   };
   readonly cors?: {
     readonly origins: readonly string[];
+    /** ingress-nginx answers the origin `*` with `*` and lets a wildcard stand for one label; Gateway API echoes the origin and allows any depth. */
+    readonly dialect: 'nginx' | 'gateway';
     readonly methods: string;
     readonly headers: string;
     readonly expose?: string;
@@ -65,13 +79,23 @@ export interface RouteOptions {
   /** The share of requests, from 0 to 1, whose pods nobody may use or knows: they are answered with 500. */
   readonly failing?: number;
   readonly balance?: 'roundrobin' | 'leastconn' | 'source' | 'uri';
-  /** Requests a second, and connections at a time, of one client address. */
-  readonly requestsPerSecond?: number;
-  readonly connections?: number;
+  readonly limits?: RateLimits;
 }
 
-/** An authenticator, and what is said to it and by it. */
-export interface Gate {
+/** Limits for each client address. */
+export interface RateLimits {
+  /** Routes with the same zone share their counters. */
+  readonly zone: string;
+  readonly perSecond?: number;
+  readonly perMinute?: number;
+  readonly connections?: number;
+  /** A burst may be this many times the rate. */
+  readonly burstMultiplier: number;
+  readonly exempt: readonly string[];
+}
+
+/** An external authentication service (`auth-url`). */
+export interface ForwardAuth {
   readonly tls: boolean;
   /** `$host` is the request's own, which is served here too. */
   readonly host: string;
@@ -105,14 +129,16 @@ export interface Condition {
 }
 
 export interface Route {
-  /** `namespace/name` of the object that asked for it. */
-  readonly owner: string;
+  readonly origin: Origin;
+  /** Added by an alias, a default backend or a www redirect, so it never applies to another namespace's host. */
+  readonly implicit?: boolean;
+  /** Plain requests are redirected to https. */
+  readonly httpsRedirect?: boolean;
   /** `example.com`, `*.example.com`, or `*` for every host without routes of its own. */
   readonly host: string;
   readonly path: string;
   readonly match: 'exact' | 'prefix' | 'regex';
-  /** Ports on which it is served; the usual two unless told. */
-  readonly ports?: readonly number[];
+  readonly ports: readonly number[];
   /** Only what is sent to this address; any that is nobody's own unless told. */
   readonly at?: string | undefined;
   /** A wildcard is for names of any depth, a pattern for the whole path, in the letters' case. */
@@ -121,35 +147,47 @@ export interface Route {
   readonly conditions?: readonly Condition[];
   readonly targets: readonly Target[];
   readonly options: RouteOptions;
-  /** Other targets for requests with this header or cookie. */
-  readonly canary?: Canary;
+  readonly canary?: Canary | undefined;
 }
 
 export interface Canary {
+  readonly origin: Origin;
   readonly targets: readonly Target[];
-  /** For requests that ask for anything but the canary. */
-  readonly others: readonly Target[];
+  /** Of `total` requests that no header or cookie decides, `weight` go to the canary. */
+  readonly weight: number;
+  readonly total: number;
   readonly header?: { readonly name: string; readonly value?: string; readonly pattern?: string };
   readonly cookie?: string;
 }
 
 export interface Certificate {
+  readonly origin: Origin;
   /** `namespace/name` of the Secret. */
-  readonly name: string;
+  readonly secret: string;
   /** Certificate, chain and key. */
   readonly pem: string;
-  /** Names for which it is shown; empty: those in it. */
+  /** `rsa`, `ec`, …: a host can have one certificate of each type. */
+  readonly keyType: string;
   readonly hosts: readonly string[];
-  /** The usual one unless told. */
-  readonly port?: number;
+  /** The hosts were taken from the certificate, because the object names none. */
+  readonly implicit?: boolean;
+  readonly port: number;
 }
 
-/** Connections in TLS that are passed to pods as they are, by the name that the client asks for. */
-export interface Passage {
-  readonly owner: string;
+/** TLS connections that are forwarded to pods without being terminated, chosen by SNI. */
+export interface Passthrough {
+  readonly origin: Origin;
   readonly port: number;
   readonly host: string;
   readonly targets: readonly Target[];
+}
+
+/** The host of a Gateway's listener. Even without routes, no wildcard answers for it. */
+export interface ListenerHost {
+  readonly origin: Origin;
+  readonly port: number;
+  readonly host: string;
+  readonly at?: string | undefined;
 }
 
 export interface ListenPort {
@@ -167,12 +205,22 @@ export interface Problem {
 export interface RoutingTable {
   readonly routes: readonly Route[];
   readonly certificates: readonly Certificate[];
+  readonly passthroughs: readonly Passthrough[];
+  readonly hosts: readonly ListenerHost[];
+  readonly ports: readonly ListenPort[];
   readonly problems: readonly Problem[];
-  /** Ports beside the usual two, which are open as long as a route names none. */
-  readonly ports?: readonly ListenPort[];
-  /** Hosts that have a place of their own on a port, with or without routes: no wildcard answers for them. */
-  readonly hosts?: readonly { readonly port: number; readonly host: string; readonly at?: string | undefined }[];
-  readonly passages?: readonly Passage[];
-  /** Answers to the HTTP-01 challenges of ACME issuers, by token. */
+  /** Responses to ACME HTTP-01 challenges, by token. */
   readonly challenges?: ReadonlyMap<string, string>;
 }
+
+/** A certificate is rejected on its own, without the routes of the object that refers to it. */
+export const certificateOwner = ({ origin, secret }: Certificate): string => `${origin.owner} ${secret}`;
+
+export const oldestFirst = <T extends { readonly origin: Origin }>(entries: readonly T[]): T[] =>
+  entries.toSorted((a, b) => Number(a.origin.age > b.origin.age) - Number(a.origin.age < b.origin.age));
+
+export const hasAccessControl = ({ forwardAuth, auth, allow, deny, closed }: RouteOptions): boolean =>
+  [forwardAuth, auth, allow, deny, closed].some((one) => one !== undefined);
+
+/** Routes that one object may expand to: its hosts times its paths. */
+export const MAX_ROUTES_PER_OBJECT = 10_000;

@@ -29,7 +29,7 @@ export function weighted(targets: readonly Target[], endpointsOf: (target: Targe
       const endpoints = endpointsOf(target);
       return endpoints.map((endpoint) => ({ endpoint, share: target.weight / endpoints.length }));
     });
-  const most = Math.max(...wanted.map(({ share }) => share), 1e-9);
+  const most = wanted.reduce((max, { share }) => Math.max(max, share), 1e-9);
   const even = wanted.every(({ share }) => share === most);
   return wanted.map(({ endpoint, share }) => ({
     endpoint,
@@ -50,6 +50,6 @@ export function slotsOf(wanted: readonly Weighted[], before: readonly Slot[] | u
     if (same) left.delete(keyOf(same.endpoint));
     return same;
   });
-  const rest = [...left.values()];
-  return slots.map((slot) => slot ?? rest.shift() ?? { endpoint: undefined, weight: 100 });
+  const rest = [...left.values()].toReversed();
+  return slots.map((slot) => slot ?? rest.pop() ?? { endpoint: undefined, weight: 100 });
 }

@@ -38,8 +38,12 @@ import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { usableEndpoints } from '../proxy/model.js';
 import { BY_SERVICE, serviceKeyOf } from '../proxy/tracker.js';
-import { gatewayRoutes, ownerOf } from './from-gateways.js';
+import { canonicalIp } from './emitter.js';
+import type { ForwardAuthPolicy } from './forward-auth-annotations.js';
+import { gatewayRoutes } from './from-gateways.js';
 import { routesOf } from './from-ingresses.js';
+import { isolateNamespaces } from './host-ownership.js';
+import { applyNamespaceLimits } from './namespace-limits.js';
 import type { RoutingTable, Target } from './routes.js';
 import type { Endpoint } from './slots.js';
 
@@ -49,10 +53,8 @@ interface SourcesDeps {
   readonly log: Logger;
 }
 
-export interface SourcesOptions {
+export interface SourcesOptions extends ForwardAuthPolicy {
   readonly nodeName: string;
-  readonly httpPort: number;
-  readonly httpsPort: number;
   /** Ports that the machines need themselves. */
   readonly reservedPorts: ReadonlySet<number>;
 }
@@ -147,53 +149,42 @@ export class RoutingSources implements Running {
     const places = this.caches.places.get(GATEWAY_ADDRESSES.namespace, GATEWAY_ADDRESSES.name);
     const addressOf = (gateway: Gateway) => ownAddress(places, gateway);
     const byGateways = gatewayRoutes({ listeners }, { grants: this.caches.grants.list(), serviceOf, addressOf });
-    const { httpPort, httpsPort } = this.options;
     const secretOf = (namespace: string, name: string) => this.caches.secrets.get(namespace, name);
-    const byIngresses = routesOf(ingresses, secretOf, httpsPort);
-    const usual = [
-      { port: httpPort, tls: false },
-      { port: httpsPort, tls: true },
-    ];
-    const ports = new Map(
-      [...(byGateways.ports ?? []), ...(ingresses.length > 0 ? usual : [])].map((one) => [one.port, one]),
-    );
     return {
-      ...byGateways,
-      routes: [...byIngresses.routes, ...byGateways.routes],
-      certificates: [...byIngresses.certificates, ...byGateways.certificates],
-      passages: [...(byIngresses.passages ?? []), ...(byGateways.passages ?? [])],
-      problems: byIngresses.problems,
-      ports: [...ports.values()],
+      ...mergeTables(routesOf(ingresses, secretOf, this.options), byGateways),
       challenges: readChallenges(this.caches.challenges.get(CHALLENGES.namespace, CHALLENGES.name)),
     };
   }
 
+  /** Only well-formed addresses, so one bad EndpointSlice does not take a route away. An ExternalName Service has none. */
   endpointsOf({ service: key, port }: Target): Endpoint[] {
     const service = this.serviceOf(key);
     const found = service?.spec?.ports?.find((one) => one.port === port || one.name === port);
-    if (!found) return [];
+    if (!found || service?.spec?.type === 'ExternalName') return [];
     const slices = this.caches.slices.byIndex(BY_SERVICE, key);
-    return usableEndpoints(found, slices, this.options.nodeName).map((one) => ({ ip: one.ip, port: one.port }));
+    return usableEndpoints(found, slices, this.options.nodeName).flatMap((one) => endpointAt(one.ip, one.port) ?? []);
   }
 
-  /** The Service's own address, behind which any pod may be. */
-  addressOf(target: Target): string | undefined {
-    const { clusterIP } = this.serviceOf(target.service)?.spec ?? {};
-    if (clusterIP && clusterIP !== 'None') return at(clusterIP, target.port);
-    const [first] = this.endpointsOf(target);
-    return first && at(first.ip, first.port);
+  /** The Service's cluster IP, or its first pod if it has none. */
+  addressOf(target: Target): Endpoint | undefined {
+    const { clusterIP = '' } = this.serviceOf(target.service)?.spec ?? {};
+    return endpointAt(clusterIP, target.port) ?? this.endpointsOf(target)[0];
   }
 
-  /** Whom a problem is told to. */
+  /** The object that gets the Events of an owner. */
   objectOf(owner: string): KubeObject | undefined {
-    const [kind = '', namespace = '', name = ''] = owner.split('/');
-    if (name === '') return this.caches.ingresses.get(kind, namespace);
-    return [this.caches.httpRoutes, this.caches.grpcRoutes, this.caches.tlsRoutes]
-      .map((informer) => informer.get(namespace, name))
-      .find(
-        (route, i) =>
-          route && ownerOf(['HTTPRoute', 'GRPCRoute', 'TLSRoute'][i] ?? '', route) === `${kind}/${namespace}/${name}`,
-      );
+    const [name = '', namespace = '', kind = 'Ingress'] = owner.split('/').toReversed();
+    const { ingresses, gateways, httpRoutes, grpcRoutes, tlsRoutes } = this.caches;
+    const caches = {
+      Ingress: ingresses,
+      Gateway: gateways,
+      HTTPRoute: httpRoutes,
+      GRPCRoute: grpcRoutes,
+      TLSRoute: tlsRoutes,
+    };
+    return Object.entries(caches)
+      .find(([one]) => one === kind)?.[1]
+      .get(namespace, name);
   }
 
   private gatewayObjects(): GatewayObjects {
@@ -217,10 +208,32 @@ export class RoutingSources implements Running {
   }
 }
 
-const at = (ip: string, port: number | string) => `${ip.includes(':') ? `[${ip}]` : ip}:${port}`;
+/** One table in which no namespace exceeds its limits or takes another's hosts. */
+export function mergeTables(ingresses: RoutingTable, gateways: RoutingTable): RoutingTable {
+  const ports = new Map([...gateways.ports, ...ingresses.ports].map((one) => [one.port, one]));
+  return isolateNamespaces(
+    applyNamespaceLimits({
+      routes: [...ingresses.routes, ...gateways.routes],
+      certificates: [...ingresses.certificates, ...gateways.certificates],
+      passthroughs: [...ingresses.passthroughs, ...gateways.passthroughs],
+      hosts: gateways.hosts,
+      ports: [...ports.values()].toSorted((a, b) => a.port - b.port),
+      problems: [...ingresses.problems, ...gateways.problems],
+    }),
+  );
+}
+
+function endpointAt(address: string, port: number | string): Endpoint | undefined {
+  const ip = canonicalIp(address);
+  return ip !== undefined && typeof port === 'number' && port >= 1 && port <= 65_535 ? { ip, port } : undefined;
+}
 
 const untyped = <T extends KubeObject>(informer: Informer<T>) => informer as unknown as Informer<KubeObject>;
 
-/** Only what RFC 8555 allows in tokens and answers: they become words in a file. */
+/** Only what RFC 8555 allows in tokens and key authorizations. */
 const readChallenges = (map: ConfigMap | undefined): ReadonlyMap<string, string> =>
-  new Map(Object.entries(map?.data ?? {}).filter(([token, answer]) => /^[\w-]+ [\w.-]+$/.test(`${token} ${answer}`)));
+  new Map(
+    Object.entries(map?.data ?? {}).filter(([token, answer]) =>
+      /^[\w-]{1,512} [\w.-]{1,1024}$/.test(`${token} ${answer}`),
+    ),
+  );

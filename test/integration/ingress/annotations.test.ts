@@ -139,6 +139,41 @@ const ROWS: Readonly<Record<string, Row>> = {
     annotations: { 'limit-rps': '1' },
     asks: [...Array.from({ length: 5 }, () => ['/', status, 200] as const), ['/', status, 503]],
   },
+  'limit-rpm': {
+    annotations: { 'limit-rpm': '2', 'limit-burst-multiplier': '1', 'limit-rps': '100', 'limit-whitelist': '::1' },
+    asks: [
+      ['/', status, 200],
+      ['/', status, 200],
+      ['/', status, 503],
+      ...Array.from({ length: 3 }, () => ['/', status, 200, { at: '::1' }] as const),
+    ],
+  },
+  'cors-allow-origin': {
+    annotations: { 'enable-cors': 'True', 'cors-allow-headers': 'X-One,\n  X-Two' },
+    asks: [
+      ['/', ({ headers }) => headers['access-control-allow-origin'], '*', origin],
+      ['/', ({ headers }) => headers['access-control-allow-headers'], 'X-One,X-Two', { ...origin, method: 'OPTIONS' }],
+    ],
+  },
+  'allowlist-source-range': {
+    annotations: {
+      'allowlist-source-range': [...Array.from({ length: 200 }, (_, i) => `10.0.${i}.0/24`), '::1'].join(),
+    },
+    asks: [
+      ['/', status, 403],
+      ['/', status, 200, { at: '::1' }],
+    ],
+  },
+  'session-cookie-max-age': {
+    annotations: { affinity: 'cookie', 'session-cookie-max-age': '60', 'session-cookie-path': '/app' },
+    asks: [
+      [
+        '/',
+        ({ headers }) => headers['set-cookie']?.[0]?.replace(/=[^;]+/, ''),
+        'INGRESSCOOKIE; path=/; HttpOnly; Max-Age=60; Path=/app',
+      ],
+    ],
+  },
   'backend-protocol': { annotations: { 'backend-protocol': 'GRPC' }, service: 'grpc', asks: [['/', pod, 'h2']] },
   affinity: {
     annotations: {
@@ -206,6 +241,22 @@ describe('annotations of ingress-nginx by HAProxy', function () {
     const pods = new Set<unknown>();
     for (let i = 0; i < 4; i++) pods.add(await bench.podOf('/', 'hashed.com'));
     assert.equal(pods.size, 1);
+  });
+
+  it('proxy-body-size also limits chunked bodies', async () => {
+    const upload = (bytes: number) =>
+      bench.ask('/chunked', 'proxy-body-size.com', {
+        method: 'POST',
+        body: 'x'.repeat(bytes),
+        headers: { 'transfer-encoding': 'chunked' },
+      });
+    assert.equal((await upload(1024)).status, 200);
+    // HAProxy 2.6 closes the connection instead of answering.
+    assert.match(String(await upload(1025).then(status, (error: Error) => error.message)), /^413$|hang up|ECONNRESET/);
+    assert.deepEqual(
+      bench.heard.filter((one) => one.url === '/chunked').map(({ body }) => body.length),
+      [1024],
+    );
   });
 
   it('canary', async () => {

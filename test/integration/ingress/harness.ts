@@ -1,11 +1,11 @@
 /** HAProxy of one node, driven by objects: pods are small servers on loopback that tell what reached them. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { chmod, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer, request, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
-import { createServer as createTcpServer, type AddressInfo, type Server } from 'node:net';
+import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -20,8 +20,11 @@ import { ENDPOINTSLICES, INGRESSES, SECRETS, SERVICES } from '../../../src/api/r
 import type { Secret, Service } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { Ingress } from '../../../src/api/types/networking-v1.js';
+import { conf, type Fragment } from '../../../src/node/ingress/emitter.js';
+import { socketSender } from '../../../src/node/ingress/runtime-api.js';
 import { hasIpv6, isFreePort } from '../../../src/node/ingress/free-port.js';
-import { IngressProxy } from '../../../src/node/ingress/ingress-proxy.js';
+import { removeHaproxy } from '../../../src/node/ingress/haproxy-process.js';
+import { IngressProxy, type IngressProxyOptions } from '../../../src/node/ingress/ingress-proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 
 export interface Answer {
@@ -47,9 +50,25 @@ export interface Certificate {
   readonly key: string;
 }
 
+export interface IngressRule {
+  readonly host: string;
+  readonly service: string;
+  readonly path?: string | undefined;
+  readonly pathType?: 'Exact' | 'Prefix';
+  readonly namespace?: string;
+  readonly tls?: { readonly secretName: string; readonly hosts?: string[] };
+}
+
+export type BenchOptions = Partial<IngressProxyOptions> & {
+  readonly command?: Command;
+  /** Runs before the proxy starts. */
+  readonly prepare?: (bench: ProxyBench) => Promise<void>;
+};
+
 export class ProxyBench {
   readonly client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
   readonly events: string[] = [];
+  readonly warnings: string[] = [];
   private readonly pods = new Map<string, Server>();
   private proxy: IngressProxy | undefined;
 
@@ -61,12 +80,15 @@ export class ProxyBench {
   ) {}
 
   /** With the pods a1, a2 and b1, the Service `a` of a1 and `b` of b1. Undefined where HAProxy is missing, which it says. */
-  static async start(command: Command = launchedCommand): Promise<ProxyBench | undefined> {
+  static async start({ command = launchedCommand, prepare, ...settings }: BenchOptions = {}): Promise<
+    ProxyBench | undefined
+  > {
     if (spawnSync('haproxy', ['-v']).status !== 0) {
       process.stdout.write('      !! SKIPPED: haproxy is not installed\n');
       return undefined;
     }
     const directory = await mkdtemp(join(tmpdir(), 'skein-ingress-'));
+    await chmod(directory, 0o711);
     const certificate = await makeCertificate(directory, 'secure.example.com');
     const bench = new ProxyBench(directory, await freePort(), await freePort(), certificate);
     for (const name of PODS) await bench.startPod(name);
@@ -77,30 +99,45 @@ export class ProxyBench {
       {
         client,
         clock: systemClock,
-        log: silentLogger,
+        log: {
+          ...silentLogger,
+          warn: (message, fields) => void bench.warnings.push(`${message} ${JSON.stringify(fields)}`),
+        },
         metrics: noMetrics,
         command,
         event: ({ metadata }, reason, message) => events.push(`${metadata.name} ${reason}: ${message}`),
-        tells: () => true,
+        recordsEvents: () => true,
         isFree: isFreePort,
       },
       {
         nodeName: 'n',
-        directory,
+        directory: join(directory, 'proxy'),
+        legacyDirectory: join(directory, 'legacy'),
         httpPort,
         httpsPort,
         ipv6: hasIpv6(),
         defaultCertificate: certificate.crt + certificate.key,
+        ...settings,
       },
     );
+    await prepare?.(bench);
     await bench.proxy.start();
     return bench;
   }
 
-  /** The objects that want something must be gone. */
+  /** Sends a command to the runtime API of the current worker, or of the master. */
+  runtime(command: Fragment, socket: 'admin' | 'master' = 'admin'): Promise<string> {
+    return socketSender(systemClock, join(this.directory, `proxy/run/${socket}.sock`))(command);
+  }
+
+  /** Changes with every reload. */
+  async worker(): Promise<number> {
+    return Number(/^Pid: (\d+)/m.exec(await this.runtime(conf`show info`))?.[1]);
+  }
+
   async stop(): Promise<void> {
-    await eventually(async () => assert.equal(await this.ask('/').catch(() => 'closed'), 'closed'));
     await this.proxy?.stop();
+    await removeHaproxy({ clock: systemClock, command: launchedCommand }, { directory: join(this.directory, 'proxy') });
     for (const pod of this.pods.values()) pod.close();
     await rm(this.directory, { recursive: true, force: true });
   }
@@ -116,6 +153,11 @@ export class ProxyBench {
         outgoing.setHeader('x-pod', name);
         outgoing.end(JSON.stringify({ pod: name, method, url, headers, body }));
       });
+    });
+    // Stands in for a WebSocket server: it accepts the upgrade and echoes.
+    server.on('upgrade', (_: IncomingMessage, socket: Socket) => {
+      socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n');
+      socket.on('error', () => undefined).pipe(socket);
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     this.pods.set(name, server);
@@ -133,24 +175,25 @@ export class ProxyBench {
   /** An Ingress with annotations of ingress-nginx, named without their prefix. */
   async ingress(
     name: string,
-    { host, service, path = '/' }: { readonly host: string; readonly service: string; readonly path?: string },
-    annotations: Readonly<Record<string, string>>,
+    { host, service, path = '/', pathType = 'Prefix', namespace = 'ns', tls }: IngressRule,
+    annotations: Readonly<Record<string, string>> = {},
   ): Promise<Ingress> {
     const named = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
     const backend = { service: { name: service, port: { number: 80 } } };
     return this.client.create<Ingress>(INGRESSES, {
-      metadata: { namespace: 'ns', name, annotations: Object.fromEntries(named) },
+      metadata: { namespace, name, annotations: Object.fromEntries(named) },
       spec: {
         ingressClassName: 'skein',
-        rules: [{ host, http: { paths: [{ path, pathType: 'Prefix', backend }] } }],
+        rules: [{ host, http: { paths: [{ path, pathType, backend }] } }],
+        ...(tls ? { tls: [{ hosts: [host], ...tls }] } : {}),
       },
     });
   }
 
   /** Gives a Service these pods. */
-  async service(name: string, names: readonly string[]): Promise<void> {
+  async service(name: string, names: readonly string[], namespace = 'ns'): Promise<void> {
     const { client } = this;
-    const metadata = { namespace: 'ns', name, labels: { 'kubernetes.io/service-name': name } };
+    const metadata = { namespace, name, labels: { 'kubernetes.io/service-name': name } };
     if (!client.all<Service>(SERVICES).some((one) => one.metadata.name === name)) {
       await client.create<Service>(SERVICES, { metadata, spec: { ports: [{ port: 80, name: 'http' }] } });
     }
@@ -170,9 +213,9 @@ export class ProxyBench {
     }
   }
 
-  async secret(name: string, { crt, key }: Certificate): Promise<void> {
+  async secret(name: string, { crt, key }: Certificate, namespace = 'ns'): Promise<void> {
     const data = { 'tls.crt': base64(crt), 'tls.key': base64(key) };
-    await this.client.create<Secret>(SECRETS, { metadata: { namespace: 'ns', name }, type: 'kubernetes.io/tls', data });
+    await this.client.create<Secret>(SECRETS, { metadata: { namespace, name }, type: 'kubernetes.io/tls', data });
   }
 
   ask(
@@ -229,12 +272,17 @@ export async function freePort(): Promise<number> {
   return port;
 }
 
-export async function makeCertificate(directory: string, name: string, more: string[] = []): Promise<Certificate> {
+export async function makeCertificate(
+  directory: string,
+  name: string,
+  more: string[] = [],
+  rsaBits?: number,
+): Promise<Certificate> {
   const [key, crt] = [join(directory, 'k.pem'), join(directory, 'c.pem')];
-  const curve = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
+  const type = rsaBits ? ['-newkey', `rsa:${rsaBits}`] : ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
   execFileSync(
     'openssl',
-    ['req', '-x509', ...curve, '-nodes', '-keyout', key, '-out', crt, '-days', '2', '-subj', `/CN=${name}`, ...more],
+    ['req', '-x509', ...type, '-nodes', '-keyout', key, '-out', crt, '-days', '2', '-subj', `/CN=${name}`, ...more],
     {
       stdio: 'ignore',
     },

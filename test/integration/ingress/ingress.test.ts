@@ -87,8 +87,8 @@ describe('Ingresses by HAProxy', function () {
       'nginx.ingress.kubernetes.io/use-regex': 'true',
       'nginx.ingress.kubernetes.io/mirror-target': 'x',
     };
-    // JavaScript takes this expression, and PCRE does not.
-    await ingress('bad', 'bad.com', [to('a', '/(?<n>a)(?<$>b)')], annotations);
+    // JavaScript accepts a lookbehind of variable length, and PCRE does not.
+    await ingress('bad', 'bad.com', [to('a', '/(?<=a+)b')], annotations);
     await ingress('good', 'good.com', [to('a')]);
     await eventually(async () => assert.equal(await podOf('/', 'good.com'), 'a1'));
     assert.equal(await podOf('/api'), 'b1');
@@ -143,7 +143,7 @@ describe('Ingresses by HAProxy', function () {
       / nice (-?\d+)/.exec(await readFile(`/proc/${pid}/autogroup`, 'utf8').catch(() => ''))?.[1];
     const own = await priorityOf('self');
     if (own === undefined || process.getuid?.() !== 0) return this.skip();
-    const pid = Number.parseInt(await readFile(join(bench.directory, 'pid'), 'utf8'), 10);
+    const pid = Number.parseInt(await readFile(join(bench.directory, 'proxy/run/pid'), 'utf8'), 10);
     await writeFile(`/proc/${pid}/autogroup`, String(Number(own) + 1));
     await ingress('any', 'any.com', [to('a', '/new')], { 'ingress.skein.dev/app-root': '/new' });
     await eventually(async () => assert.equal(await priorityOf(pid), own));
@@ -151,8 +151,7 @@ describe('Ingresses by HAProxy', function () {
   });
 
   it('follows the pods without a new process and without a failed request', async () => {
-    const process = () => readFile(join(bench.directory, 'admin.pid'), 'utf8').catch(() => '');
-    const before = await process();
+    const before = await bench.worker();
     const seen = new Set<unknown>();
     let stop = false;
     const load = Promise.all(
@@ -174,6 +173,16 @@ describe('Ingresses by HAProxy', function () {
     await eventually(async () => assert.equal(await podOf('/', 'another.com'), 'a2'));
     stop = true;
     await load;
-    assert.equal(await process(), before);
+    assert.equal(await bench.worker(), before);
+    assert.deepEqual(
+      bench.warnings.filter((text) => !text.includes('regex')),
+      [],
+    );
+  });
+
+  it('frees its ports when the last Ingress is deleted', async () => {
+    for (const { metadata } of bench.client.all<Ingress>(INGRESSES))
+      await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
+    await eventually(() => assert.rejects(ask('/'), /ECONNREFUSED/));
   });
 });

@@ -33,6 +33,9 @@ const TABLE: readonly (readonly [fate: Fate, annotation: string, value: string, 
   ['closed', 'auth-type', 'digest', { 'auth-secret': 'users' }],
   ['works', 'auth-url', 'https://auth.com/check'],
   ['closed', 'auth-url', 'auth.com/check'],
+  ...['127.0.0.1:4180', '0.0.0.0', '[::1]', '[::ffff:7f00:1]', '2130706433', '127.1', '$host:4180'].map(
+    (host) => ['closed', 'auth-url', `http://${host}/`] as const,
+  ),
   ['closed', 'auth-url', 'https://auth.$host/check'],
   ...(
     [
@@ -63,11 +66,12 @@ const TABLE: readonly (readonly [fate: Fate, annotation: string, value: string, 
   ['works', 'proxy-body-size', '8m'],
   ['works', 'proxy-connect-timeout', '3'],
   ['works', 'proxy-read-timeout', '3600'],
-  ['nothing', 'proxy-send-timeout', '3600'],
+  ['works', 'proxy-send-timeout', '3600'],
   ['works', 'limit-rps', '10'],
   ['works', 'limit-rpm', '600'],
   ['works', 'limit-connections', '5'],
-  ['named', 'limit-whitelist', '10.0.0.0/8'],
+  ['works', 'limit-whitelist', '10.0.0.0/8', { 'limit-rps': '1' }],
+  ['works', 'limit-burst-multiplier', '2', { 'limit-rps': '1' }],
   ['works', 'backend-protocol', 'HTTPS'],
   ['named', 'backend-protocol', 'FCGI'],
   ['works', 'affinity', 'cookie'],
@@ -78,6 +82,8 @@ const TABLE: readonly (readonly [fate: Fate, annotation: string, value: string, 
       ['session-cookie-expires', '3600'],
       ['session-cookie-samesite', 'Lax'],
       ['session-cookie-secure', 'true'],
+      ['session-cookie-path', '/app'],
+      ['session-cookie-domain', 'web.com'],
     ] as const
   ).map(([name, value]) => ['works', name, value, { affinity: 'cookie' }] as const),
   ['nothing', 'affinity-mode', 'persistent'],
@@ -136,8 +142,11 @@ function served(annotations: Readonly<Record<string, string>>) {
       })),
     },
   };
-  const { problems, routes, passages } = routesOf([ingress], (_, name) => secrets[name], 443);
-  return { routes, passages, problems: problems.map(({ message }) => message).join('; ') };
+  const { problems, routes, passthroughs } = routesOf([ingress], (_, name) => secrets[name], {
+    httpPort: 80,
+    httpsPort: 443,
+  });
+  return { routes, passthroughs, problems: problems.map(({ message }) => message).join('; ') };
 }
 
 function fateOf(name: string, value: string, also: Readonly<Record<string, string>>): Fate {

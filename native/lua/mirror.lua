@@ -1,15 +1,13 @@
-/**
- * HAProxy's script for copies of requests. A copy is sent in a task of its own: whoever asked waits for nothing, and an answer that
- * does not come matters to nobody.
- */
-export const MIRROR_SCRIPT = `
+-- HAProxy action `lua.mirror ADDRESS PERCENT`: sends a copy of a request from a background task.
+-- The client does not wait for the copy, and its response is ignored.
 local methods = { GET = "get", HEAD = "head", PUT = "put", POST = "post", DELETE = "delete" }
 
 core.register_action("mirror", { "http-req" }, function(txn, address, percent)
   if math.random() * 100 >= tonumber(percent) then return end
   local send = methods[txn.sf:method()]
-  if not send then return end
-  local request = { url = "http://" .. address .. txn.sf:pathq(), timeout = 5000, headers = {} }
+  local path = txn.sf:pathq()
+  if not send or path:sub(1, 1) ~= "/" then return end
+  local request = { url = "http://" .. address .. path, timeout = 5000, headers = {} }
   for name, values in pairs(txn.http:req_get_headers()) do
     if name ~= "content-length" and name ~= "transfer-encoding" and name ~= "connection" then
       local list = {}
@@ -24,4 +22,3 @@ core.register_action("mirror", { "http-req" }, function(txn, address, percent)
     client[send](client, request)
   end)
 end, 2)
-`;

@@ -41,7 +41,7 @@ describe('Ingresses with an authenticator', function () {
   const statusOf = async (path: string, question = {}) => (await bench.ask(path, HOST, question)).status;
 
   before(async function () {
-    const started = await ProxyBench.start();
+    const started = await ProxyBench.start({ loopbackAuth: true });
     if (!started) return this.skip();
     bench = started;
     server = authenticate();
@@ -142,7 +142,7 @@ describe('Ingresses with an authenticator', function () {
 const withoutLua: Command = {
   run: async (program, args, options) => {
     const path = args.at(-1) ?? '';
-    const text = program === 'haproxy' && args[0] === '-c' ? await readFile(path, 'utf8') : '';
+    const text = args.includes('haproxy') && args.includes('-c') ? await readFile(path, 'utf8') : '';
     const line = text.split('\n').findIndex((one) => one.includes('lua-load')) + 1;
     if (line === 0) return launchedCommand.run(program, args, options);
     const fault = `unknown keyword 'lua-load-per-thread' in 'global' section`;
@@ -154,7 +154,7 @@ describe('Ingresses with an authenticator where HAProxy has no Lua', function ()
   this.timeout(60_000);
 
   it('are closed, and told why', async function () {
-    const bench = await ProxyBench.start(withoutLua);
+    const bench = await ProxyBench.start({ command: withoutLua, loopbackAuth: true });
     if (!bench) return this.skip();
     await bench.client.create<IngressClass>(INGRESSCLASSES, {
       metadata: { name: 'skein' },

@@ -1,0 +1,85 @@
+/** Where HAProxy keeps its files, which user it runs as, and how its processes are found and ended. */
+import { createHash } from 'node:crypto';
+import { readdir, readFile, rm } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Clock } from '../../base/clock.js';
+import type { Command } from '../../host/command.js';
+
+export interface HaproxyDeps {
+  readonly clock: Clock;
+  readonly command: Command;
+}
+
+export interface HaproxyDirectories {
+  /** Configuration and sockets. HAProxy's user must be able to reach it, which rules out the private data directory. */
+  readonly directory: string;
+  /** Where earlier releases ran HAProxy, as root. */
+  readonly legacyDirectory?: string | undefined;
+}
+
+export function haproxyDirectories(dataDir: string): HaproxyDirectories & { readonly legacyDirectory: string } {
+  const legacyDirectory = join(dataDir, 'ingress');
+  const id = createHash('sha256').update(resolve(dataDir)).digest('hex').slice(0, 12);
+  const directory = process.getuid?.() === 0 ? `/run/skein-ingress-${id}` : resolve(dataDir, 'haproxy');
+  return { directory, legacyDirectory };
+}
+
+export interface Account {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+const NOBODY: Account = { uid: 65_534, gid: 65_534 };
+
+/** The user of the haproxy package, or else nobody. Undefined if the agent itself is not root. */
+export async function haproxyAccount(): Promise<Account | undefined> {
+  if (process.getuid?.() !== 0) return undefined;
+  const [, uid, gid] = /^haproxy:[^:\n]*:([1-9]\d*):([1-9]\d*):/m.exec(await readFile('/etc/passwd', 'utf8')) ?? [];
+  return uid === undefined ? NOBODY : { uid: Number(uid), gid: Number(gid) };
+}
+
+/** The arguments of `env` that run a program in `directory` as `account`, with no capability except binding low ports, if asked. */
+export function unprivileged(directory: string, account: Account | undefined, mayBind: boolean): string[] {
+  if (!account) return ['-C', directory];
+  const capabilities = mayBind ? '-all,+net_bind_service' : '-all';
+  const identity = [`--reuid=${account.uid}`, `--regid=${account.gid}`, '--clear-groups'];
+  const privileges = ['--no-new-privs', `--inh-caps=${capabilities}`, `--ambient-caps=${capabilities}`];
+  return ['-C', directory, 'setpriv', ...identity, ...privileges];
+}
+
+/** Undefined if the process is gone; empty while it replaces its program, and after it has exited. */
+export const commandLineOf = (pid: number): Promise<string | undefined> =>
+  readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => undefined);
+
+export function isHaproxyOf(commandLine: string | undefined, directory: string): boolean {
+  const [program = '', ...args] = (commandLine ?? '').split('\0');
+  return /(?:^|\/)haproxy$/.test(program) && args.includes('-W') && args.includes(join(directory, 'haproxy.cfg'));
+}
+
+/** Masters and workers, including those that are only finishing connections and have no pid file any more. */
+async function processesOf(directories: readonly string[]): Promise<number[]> {
+  const found: number[] = [];
+  for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
+    const commandLine = await commandLineOf(pid);
+    if (directories.some((directory) => isHaproxyOf(commandLine, directory))) found.push(pid);
+  }
+  return found;
+}
+
+const EXIT_TIMEOUT_MS = 5_000;
+
+/** Ends every HAProxy of an agent at once, with its connections, and deletes its files. For an agent that is removed. */
+export async function removeHaproxy(
+  { clock, command }: HaproxyDeps,
+  { directory, legacyDirectory }: HaproxyDirectories,
+): Promise<void> {
+  const directories = legacyDirectory === undefined ? [directory] : [directory, legacyDirectory];
+  const start = clock.monotonicMs();
+  for (let pids = await processesOf(directories); pids.length > 0; pids = await processesOf(directories)) {
+    const waitedMs = clock.monotonicMs() - start;
+    if (waitedMs > 2 * EXIT_TIMEOUT_MS) throw new Error(`HAProxy does not exit (pid ${pids.join(', ')})`);
+    await command.run('kill', [waitedMs < EXIT_TIMEOUT_MS ? '-TERM' : '-KILL', ...pids.map(String)]);
+    await clock.sleep(50);
+  }
+  await rm(directory, { recursive: true, force: true });
+}

@@ -1,0 +1,183 @@
+/**
+ * Keeps namespaces from taking each other's hosts. On each port, a host belongs to the namespace of the oldest object that serves it.
+ *
+ * Other namespaces may add paths of their own to the host, as in ingress-nginx, unless the owner restricts that with `shared-with`. They
+ * cannot replace or shadow an older path, answer ACME challenges, add an alias or default backend, pass TLS through, or replace the
+ * certificate. Routes of one Gateway count as one party, because the Gateway's `allowedRoutes` admitted them. Pure.
+ */
+import { literalPrefix } from '../../api/gateway/regex.js';
+import { oldestFirst } from './routes.js';
+import type { Certificate, Origin, Problem, Route, RoutingTable } from './routes.js';
+
+const ACME_PATH = '/.well-known/acme-challenge/';
+
+const isRelated = (a: Origin, b: Origin) =>
+  a.namespace === b.namespace || (a.gateway !== undefined && a.gateway === b.gateway);
+
+interface Claim {
+  readonly origin: Origin;
+  readonly port: number;
+  readonly host: string;
+  /** A Gateway's own address. TLS is handled before addresses are told apart, so it is ignored for certificates and passthrough. */
+  readonly at?: string | undefined;
+}
+
+const siteOf = ({ at = '', port, host }: Claim) => `${at} ${port} ${host}`;
+
+/** `a.b.c`, `*.b.c`, `*.c`. */
+function namesCovering(host: string): string[] {
+  const labels = host.split('.');
+  return [host, ...labels.slice(1).map((_, i) => ['*', ...labels.slice(i + 1)].join('.'))];
+}
+
+class Owners {
+  private readonly oldest = new Map<string, Origin>();
+  private readonly restrictions = new Map<string, Origin>();
+
+  constructor(claims: readonly Claim[]) {
+    for (const claim of oldestFirst(claims)) {
+      if (this.isExcluded(claim)) continue;
+      const site = siteOf(claim);
+      const owner = this.oldest.get(site) ?? claim.origin;
+      this.oldest.set(site, owner);
+      const restricts = claim.origin.sharedWith !== undefined && isRelated(owner, claim.origin);
+      if (restricts && !this.restrictions.has(site)) this.restrictions.set(site, claim.origin);
+    }
+  }
+
+  /** Whether the host, or else the closest wildcard above it, belongs to another namespace. */
+  isForeign(claim: Claim): boolean {
+    const owner = namesCovering(claim.host)
+      .map((host) => this.oldest.get(siteOf({ ...claim, host })))
+      .find((one) => one !== undefined);
+    return owner !== undefined && !isRelated(owner, claim.origin);
+  }
+
+  /** Whether `shared-with` on the host, or on an older wildcard above it, keeps this namespace out. */
+  isExcluded(claim: Claim): boolean {
+    if (this.restrictions.size === 0) return false;
+    return namesCovering(claim.host).some((host) => {
+      const by = this.restrictions.get(siteOf({ ...claim, host }));
+      if (!by || isRelated(by, claim.origin) || by.sharedWith?.includes(claim.origin.namespace)) return false;
+      return host === claim.host || by.age < claim.origin.age;
+    });
+  }
+}
+
+export function isolateNamespaces(table: RoutingTable): RoutingTable {
+  const problems: Problem[] = [...table.problems];
+  const claims: Claim[] = [
+    ...table.routes.flatMap(({ origin, host, at, ports }) => ports.map((port) => ({ origin, host, at, port }))),
+    ...table.hosts,
+    ...table.passthroughs,
+  ];
+  const owners = new Owners(claims);
+  const hasAddresses = claims.some(({ at }) => at !== undefined);
+  const tlsOwners = hasAddresses ? new Owners(claims.map((claim) => ({ ...claim, at: undefined }))) : owners;
+  const routes = allowedRoutes(table.routes, owners, problems);
+  const passthroughs = oldestFirst(table.passthroughs).filter((one) => {
+    if (!tlsOwners.isForeign(one)) return true;
+    const message = `TLS is not passed through for ${one.host}: the host belongs to another namespace`;
+    problems.push({ owner: one.origin.owner, reason: 'RouteNotUsed', message });
+    return false;
+  });
+  return {
+    ...table,
+    routes,
+    passthroughs,
+    hosts: table.hosts.filter((one) => !owners.isExcluded(one)),
+    certificates: allowedCertificates(table.certificates, routes, tlsOwners, problems),
+    problems,
+  };
+}
+
+/** Keeps the order of `routes`, which decides between equal routes of one party. */
+function allowedRoutes(routes: readonly Route[], owners: Owners, problems: Problem[]): Route[] {
+  const sites = new Map<string, SitePaths>();
+  const allowed = new Map<Route, Route>();
+  for (const route of oldestFirst(routes)) {
+    const { origin, host, at } = route;
+    const ports = route.ports.filter((port) => {
+      const claim = { origin, host, at, port };
+      const paths = sites.get(siteOf(claim)) ?? new SitePaths();
+      sites.set(siteOf(claim), paths);
+      const conflict = conflictOf(route, claim, owners, paths);
+      if (conflict === undefined) paths.add(route);
+      // Every Ingress with a default backend offers to be the catch-all, and only one can be.
+      else if (!(route.implicit && host === '*')) {
+        problems.push({ owner: origin.owner, reason: 'RouteNotUsed', message: `${host}${route.path}: ${conflict}` });
+      }
+      return conflict === undefined;
+    });
+    if (ports.length > 0) allowed.set(route, ports.length === route.ports.length ? route : { ...route, ports });
+  }
+  return routes.flatMap((route) => allowed.get(route) ?? []);
+}
+
+function conflictOf(route: Route, claim: Claim, owners: Owners, paths: SitePaths): string | undefined {
+  if (owners.isExcluded(claim)) return 'the host belongs to another namespace, which does not share it';
+  if (paths.isTaken(route)) return 'an older object in another namespace serves this path';
+  const forOwnerOnly = (route.implicit && route.host !== '*') || scopeOf(route).startsWith(ACME_PATH);
+  return forOwnerOnly && owners.isForeign(claim) ? 'the host belongs to another namespace' : undefined;
+}
+
+/** What all paths of a route start with, if a slash is appended to them. */
+function scopeOf({ match, path }: Route): string {
+  if (match === 'regex') return literalPrefix(path);
+  let end = path.length;
+  while (path[end - 1] === '/') end--;
+  return `${path.slice(0, end)}/`;
+}
+
+/** The routes that one site already has. Exact paths are tried first, then patterns, then the longest prefix. */
+class SitePaths {
+  private readonly exact = new Map<string, Origin>();
+  private readonly others = new Map<string, Origin>();
+
+  add(route: Route): void {
+    const [paths, key] = route.match === 'exact' ? [this.exact, route.path] : [this.others, scopeOf(route)];
+    if (!paths.has(key)) paths.set(key, route.origin);
+  }
+
+  isTaken(route: Route): boolean {
+    const isForeign = (origin: Origin | undefined) => origin !== undefined && !isRelated(origin, route.origin);
+    const scope = scopeOf(route);
+    if (route.match === 'regex') {
+      return [...this.others].some(([older, origin]) => isForeign(origin) && older.toLowerCase().startsWith(scope));
+    }
+    return isForeign(this.others.get(scope)) || (route.match === 'exact' && isForeign(this.exact.get(route.path)));
+  }
+}
+
+/** A host gets the certificates of one party: its owner's, or if that has none, those of the oldest other party that serves it. */
+function allowedCertificates(
+  certificates: readonly Certificate[],
+  routes: readonly Route[],
+  owners: Owners,
+  problems: Problem[],
+): Certificate[] {
+  const ordered = oldestFirst(certificates);
+  const claimOf = ({ origin, port }: Certificate, host: string): Claim => ({ origin, port, host });
+  const served = new Set(routes.map(({ origin, host }) => `${origin.gateway ?? origin.namespace} ${host}`));
+  const holders = new Map<string, Origin>();
+  const hold = (claim: Claim) => holders.has(siteOf(claim)) || holders.set(siteOf(claim), claim.origin);
+  const claims = ordered.flatMap((certificate) => certificate.hosts.map((host) => claimOf(certificate, host)));
+  for (const claim of claims) if (!owners.isForeign(claim)) hold(claim);
+  for (const claim of claims) {
+    const { origin, host } = claim;
+    const wildcard = holders.get(siteOf({ ...claim, host: host.replace(/^[^.]+/, '*') }));
+    const coveredByOwner = wildcard !== undefined && !owners.isForeign({ ...claim, origin: wildcard });
+    if (!coveredByOwner && served.has(`${origin.gateway ?? origin.namespace} ${host}`)) hold(claim);
+  }
+  return ordered.map((certificate) => {
+    const hosts = certificate.hosts.filter((host) => {
+      const holder = holders.get(siteOf(claimOf(certificate, host)));
+      if (holder && isRelated(holder, certificate.origin)) return true;
+      const message = `Secret ${certificate.secret} is not used for ${host}: the host belongs to another namespace`;
+      if (!certificate.implicit)
+        problems.push({ owner: certificate.origin.owner, reason: 'CertificateNotUsed', message });
+      return false;
+    });
+    return { ...certificate, hosts };
+  });
+}
