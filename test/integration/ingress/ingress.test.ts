@@ -151,6 +151,7 @@ describe('Ingresses by HAProxy', function () {
   });
 
   it('follows the pods without a new process and without a failed request', async () => {
+    await eventually(async () => assert.equal(await podOf('/new', 'any.com'), 'a1'));
     const before = await bench.worker();
     const seen = new Set<unknown>();
     let stop = false;
