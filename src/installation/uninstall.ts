@@ -6,7 +6,7 @@ import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import type { Command } from '../host/command.js';
-import { applyAll } from './actions.js';
+import { applyAll, STEP_TIMEOUT_MS } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';
 import { haproxyDirectories, removeHaproxy } from '../node/ingress/haproxy-process.js';
@@ -51,7 +51,7 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   const before = await readOriginalState();
   say('stopping the agent');
   await command
-    .run('systemctl', ['disable', '--now', '--quiet', UNIT_NAME], { timeoutMs: 90_000 })
+    .run('systemctl', ['disable', '--now', '--quiet', UNIT_NAME], { timeoutMs: STEP_TIMEOUT_MS })
     .catch(() => undefined);
   await removeHaproxy(deps, haproxyDirectories(dataDir)).catch((error: Error) => void failures.push(error.message));
   say('removing its containers');
