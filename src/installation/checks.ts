@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
 import type { Command } from '../host/command.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
+import { iptablesProblem, modulesPackage } from './iptables-support.js';
 import { installCommand, onEnterpriseLinux, type Distribution } from './packages.js';
 
 export interface EngineFacts {
@@ -30,6 +31,8 @@ export interface MachineFacts extends Distribution {
   readonly hasSystemd: boolean;
   readonly hasNetwork: boolean;
   readonly hasMemoryCgroup: boolean;
+  /** Why the kernel refuses iptables rules, and the RHEL family's package of its modules. */
+  readonly iptables?: { readonly problem: string; readonly modulesPackage: string } | undefined;
   /** Firewalls of the distribution that are on. */
   readonly firewalls: readonly string[];
   readonly networkd: 'off' | 'on' | 'keeps our routes';
@@ -133,12 +136,21 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     lacking.length === 0
       ? { level: 'ok', text: 'the required programs are installed' }
       : lacks('error', `programs are missing: ${lacking.join(', ')}`, packages),
+    ...judgeIptables(facts),
     judgeEngine(facts, engine),
     facts.hasMemoryCgroup ? { level: 'ok', text: 'the memory cgroup is enabled' } : NO_MEMORY_CGROUP,
     ...Object.entries(USEFUL)
       .filter(([name]) => missing.includes(name))
       .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, [useful.package])),
   ];
+}
+
+function judgeIptables({ iptables, isEnterpriseLinux }: MachineFacts): Finding[] {
+  if (!iptables) return [];
+  const remedy = isEnterpriseLinux
+    ? `dnf install -y ${iptables.modulesPackage}`
+    : 'install the netfilter modules of the running kernel (nft_compat, xt_comment and others); after a kernel update, reboot';
+  return [{ level: 'error', text: `the kernel refuses iptables rules: ${iptables.problem}`, remedy }];
 }
 
 function judgeEngine(distribution: Distribution, engine: EngineFacts): Finding {
@@ -194,6 +206,7 @@ export async function readMachine(
   const ufwOn =
     ufw === true &&
     (await command.run('ufw', ['status']).catch(() => undefined))?.stdout.includes('Status: active') === true;
+  const problem = engine && (await iptablesProblem(command));
   return {
     isRoot: process.getuid?.() === 0,
     hostname: hostname(),
@@ -206,6 +219,7 @@ export async function readMachine(
     hasNetwork,
     packageManager: ['apt-get', 'dnf', 'zypper', 'yum'].find((name) => inPath(name, path)),
     isEnterpriseLinux: await onEnterpriseLinux(),
+    iptables: problem === undefined ? undefined : { problem, modulesPackage: modulesPackage() },
     hasMemoryCgroup: await hasMemoryCgroup(),
     firewalls: [...(ufwOn ? ['ufw'] : []), ...(firewalld === true ? ['firewalld'] : [])],
     networkd: networkd === true ? 'on' : 'off',

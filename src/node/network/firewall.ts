@@ -4,7 +4,7 @@
  * for nftables (nftables-tables.ts): one line says how.
  */
 import type { Command } from '../../host/command.js';
-import { Firewalld, refusedByFirewalld } from './firewalld.js';
+import { Firewalld } from './firewalld.js';
 import { judgingTables, missingRules, type Needs } from './nftables-tables.js';
 
 export interface FirewallSettings {
@@ -74,9 +74,8 @@ export class Firewall {
    */
   async admit(saved: string, { uplink, prefix, served = [] }: Circumstances = {}): Promise<string | undefined> {
     const settings = { ...this.settings, tcpPorts: [...new Set([...this.settings.tcpPorts, ...served])] };
-    const table = await this.firewalld.table();
     const ranges = [this.settings.clusterCidr, ...(prefix === undefined ? [] : [prefix])];
-    if (table === undefined) {
+    if (!(await this.firewalld.isOn())) {
       const missing = await this.missingInNftables({ bridge: settings.bridge, ranges, ports: neededPorts(settings) });
       if (missing.length > 0) {
         return `the nftables rules of this machine refuse traffic of the cluster; add these, also to its file: ${missing.join('; ')}`;
@@ -86,9 +85,10 @@ export class Firewall {
       const how = saved.includes('ufw-user-input') ? `: ${refused.map((port) => `ufw allow ${port}`).join('; ')}` : '';
       return `the firewall of this machine refuses ${refused.join(', ')} to others${how}`;
     }
-    const failure = await this.firewalld.admit(table, ranges);
-    if (failure !== undefined) return `firewalld refuses traffic of pods, and could not be told of them: ${failure}`;
-    const refused = refusedByFirewalld(table, uplink, neededPorts(settings));
+    const failure = await this.firewalld.admit(ranges);
+    if (failure !== undefined)
+      return `firewalld refuses traffic of pods, and could not be configured for them: ${failure}`;
+    const refused = await this.firewalld.refused(uplink, neededPorts(settings));
     if (refused.length === 0) return undefined;
     const flags = refused.map((port) => `--add-port=${port}`).join(' ');
     return `firewalld refuses ${refused.join(', ')} to others: firewall-cmd --permanent ${flags}; firewall-cmd --reload`;

@@ -7,6 +7,16 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Command } from '../../host/command.js';
 import { errorText } from '../../base/log.js';
+import {
+  acceptsAll,
+  admitsPods,
+  covers,
+  parseListing,
+  portsOf,
+  servicesOf,
+  zonesEntered,
+  type Listing,
+} from './firewalld-listing.js';
 
 const ZONE = 'skein';
 const POLICY = 'skein-pods';
@@ -34,73 +44,45 @@ export function firewalldFiles(bridge: string, ranges: readonly string[]): reado
   ];
 }
 
-/** The rules of a chain in the text of `nft list table`. */
-function rulesOf(table: string, chain: string): string[] {
-  const lines = table.split('\n').map((line) => line.trim());
-  const begin = lines.indexOf(`chain ${chain} {`);
-  return begin < 0 ? [] : lines.slice(begin + 1, lines.indexOf('}', begin));
-}
-
-/** Whether pods are let through already. `table`: what `nft list table inet firewalld` shows. Pure. */
-export function admitsPods(table: string, bridge: string, ranges: readonly string[]): boolean {
-  const zones = rulesOf(table, 'filter_INPUT_ZONES').filter((rule) => rule.endsWith(` filter_IN_${ZONE}`));
-  return (
-    zones.some((rule) => rule.includes(` "${bridge}" `)) &&
-    ranges.every((range) => zones.some((rule) => rule.includes(` ${range} `))) &&
-    rulesOf(table, `filter_FWD_policy_${POLICY}`).includes('accept')
-  );
-}
-
-/** Those of `ports` (`6443/tcp`) that machines cannot reach by the device `uplink`. Pure. */
-export function refusedByFirewalld(table: string, uplink: string | undefined, ports: readonly string[]): string[] {
-  const entries = rulesOf(table, 'filter_INPUT_ZONES').filter((rule) => !rule.endsWith(` filter_IN_${ZONE}`));
-  const device = entries.find((rule) => uplink !== undefined && rule.includes(`"${uplink}"`));
-  // Zones may be chosen by the sender's address too: machines of the cluster can be among them.
-  const zones = [
-    device ?? entries.find((rule) => rule.startsWith('goto ')),
-    ...entries.filter((rule) => / saddr /.test(rule)),
-  ].flatMap((rule) => / (filter_IN_\S+)$/.exec(` ${rule ?? ''}`)?.[1] ?? []);
-  if (zones.some((zone) => rulesOf(table, zone).includes('accept'))) return [];
-  const rules = zones.flatMap((zone) => rulesOf(table, `${zone}_allow`)).filter((rule) => rule.endsWith('accept'));
-  return ports.filter((one) => {
-    const [port, protocol] = one.split('/');
-    return !rules.some((rule) => {
-      const [, of, from, to = from] = /(\w+) dport (\d+)(?:-(\d+))?/.exec(rule) ?? [];
-      return of === protocol && Number(from) <= Number(port) && Number(port) <= Number(to);
-    });
-  });
+/** What firewall-cmd said while the kernel had these rules. */
+interface Answers {
+  readonly table: string;
+  readonly byArguments: Map<string, string>;
 }
 
 export class Firewalld {
-  /** What was written last, while firewalld does not go by it. */
+  /** What was written last, while firewalld does not apply it. */
   private tried: string | undefined;
+  private answers: Answers | undefined;
 
   constructor(
     private readonly command: Command,
     private readonly settings: { readonly bridge: string; readonly configDir?: string | undefined },
   ) {}
 
-  /** Its rules; undefined when it is not on. */
-  async table(): Promise<string | undefined> {
-    try {
-      const { code, stdout } = await this.command.run('nft', ['list', 'table', 'inet', 'firewalld']);
-      return code === 0 ? stdout : undefined;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-      throw error;
-    }
+  /**
+   * Whether it is on; to be called before the other methods. Its rules are not interpreted, for their layout changes between versions:
+   * they only tell when to ask firewall-cmd again, which takes a third of a second each time.
+   */
+  async isOn(): Promise<boolean> {
+    const table = await this.output('nft', ['list', 'table', 'inet', 'firewalld']);
+    if (table !== this.answers?.table)
+      this.answers = table === undefined ? undefined : { table, byArguments: new Map() };
+    return table !== undefined;
   }
 
-  /** Lets pods through. Returns why that failed. Told once, not again and again: a reload costs everybody's rules a moment. */
-  async admit(table: string, ranges: readonly string[]): Promise<string | undefined> {
+  /** Lets pods through. Returns why that failed. Reloads only when needed, and once: a reload drops the administrator's unsaved rules. */
+  async admit(ranges: readonly string[]): Promise<string | undefined> {
     const { bridge } = this.settings;
-    const texts = firewalldFiles(bridge, ranges);
-    if (admitsPods(table, bridge, ranges)) {
+    const zone = (await this.zones()).get(ZONE);
+    const policies = parseListing(await this.ask('--get-active-policies'));
+    if (admitsPods(zone, bridge, ranges) && policies.has(POLICY)) {
       this.tried = undefined;
       return undefined;
     }
+    const texts = firewalldFiles(bridge, ranges);
     const key = texts.join('');
-    if (this.tried === key) return 'it does not go by its files';
+    if (this.tried === key) return `it does not apply ${FILES.join(' and ')}`;
     this.tried = key;
     try {
       for (const [index, path] of this.files().entries()) {
@@ -114,9 +96,48 @@ export class Firewalld {
     }
   }
 
+  /** Those of `ports` (`6443/tcp`) that other machines cannot reach by the device `uplink`. */
+  async refused(uplink: string | undefined, ports: readonly string[]): Promise<string[]> {
+    const zones = new Map(await this.zones());
+    zones.delete(ZONE);
+    const entered = zonesEntered(zones, uplink, (await this.ask('--get-default-zone')).trim());
+    if (entered.length === 0 || entered.some(acceptsAll)) return [];
+    const open = entered.flatMap(portsOf);
+    const services = new Set(entered.flatMap(servicesOf));
+    // Grows while it is walked: a service may include others.
+    for (const name of services) {
+      const service = parseListing(await this.ask(`--info-service=${name}`)).get(name);
+      if (!service) continue;
+      open.push(...portsOf(service));
+      for (const included of servicesOf(service)) services.add(included);
+    }
+    return ports.filter((port) => !open.some((range) => covers(range, port)));
+  }
+
   async withdraw(): Promise<void> {
     for (const path of this.files()) await rm(path, { force: true });
-    if ((await this.table())?.includes(`filter_IN_${ZONE}`) === true) await this.reload();
+    if ((await this.isOn()) && (await this.zones()).has(ZONE)) await this.reload();
+  }
+
+  private async zones(): Promise<Listing> {
+    return parseListing(await this.ask('--list-all-zones'));
+  }
+
+  /** Empty when it fails, which is not remembered. */
+  private async ask(argument: string): Promise<string> {
+    const answer = this.answers?.byArguments.get(argument) ?? (await this.output('firewall-cmd', [argument]));
+    if (answer !== undefined) this.answers?.byArguments.set(argument, answer);
+    return answer ?? '';
+  }
+
+  private async output(program: string, args: readonly string[]): Promise<string | undefined> {
+    try {
+      const { code, stdout } = await this.command.run(program, args);
+      return code === 0 ? stdout : undefined;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+      throw error;
+    }
   }
 
   private files(): string[] {
@@ -126,6 +147,7 @@ export class Firewalld {
   private async reload(): Promise<string | undefined> {
     const [program, ...args] = RELOAD;
     const { code, stderr } = await this.command.run(program, args);
+    this.answers?.byArguments.clear();
     return code === 0 ? undefined : stderr.trim().slice(0, 200) || `${RELOAD.join(' ')} ended with ${code}`;
   }
 }

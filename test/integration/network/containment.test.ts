@@ -11,6 +11,7 @@ import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
 import { Informer } from '../../../src/client/informer.js';
 import { runOrThrow, type Command } from '../../../src/host/command.js';
+import { iptablesProblem } from '../../../src/installation/iptables-support.js';
 import { PolicyEnforcer } from '../../../src/node/policy/enforcer.js';
 import { createProxy } from '../../../src/node/proxy/proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
@@ -62,6 +63,15 @@ describe('faulty objects on a node', function () {
   after(async () => {
     for (const service of running.toReversed()) await service.stop();
     await lab.close();
+  });
+
+  it('the preflight check finds a kernel without a match that rules need', async () => {
+    const without: Command = {
+      run: (program, args, options) =>
+        command.run(program, args, { input: (options?.input ?? '').replace('-m comment', '-m absent') }),
+    };
+    assert.equal(await iptablesProblem(command), undefined);
+    assert.match((await iptablesProblem(without)) ?? '', /absent/);
   });
 
   describe('Services', () => {

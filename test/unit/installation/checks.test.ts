@@ -37,6 +37,18 @@ describe('what a machine lacks', () => {
     );
   });
 
+  it("names the package of the kernel's modules when iptables cannot write a rule", () => {
+    const iptables = {
+      problem: 'Extension comment revision 0 not supported',
+      modulesPackage: 'kernel-modules-extra-6.12',
+    };
+    assert.deepEqual(problems({ ...bare, missing: [], isEnterpriseLinux: true, iptables })[0], {
+      level: 'error',
+      text: 'the kernel refuses iptables rules: Extension comment revision 0 not supported',
+      remedy: 'dnf install -y kernel-modules-extra-6.12',
+    });
+  });
+
   it('is nothing but one open port for a witness', () => {
     assert.deepEqual(
       problems({ ...bare, engine: undefined, firewalls: ['ufw'] }).map(({ text }) => text),

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '../../../../src/host/command.js';
 import { Firewall, refusedPorts } from '../../../../src/node/network/firewall.js';
-import { refusedByFirewalld } from '../../../../src/node/network/firewalld.js';
 import { judgingTables, missingRules } from '../../../../src/node/network/nftables-tables.js';
 
 const settings = { bridge: 'skein0', clusterCidr: '10.244.0.0/16', tcpPorts: [6443, 7443, 10250], vxlanPort: 8472 };
@@ -79,60 +78,76 @@ describe('the firewall of a machine', () => {
   const TABLE = 'nft list table inet firewalld';
   const RELOAD = 'firewall-cmd --reload';
 
-  /** What firewalld makes, as `nft` shows it. */
-  const firewalld = (zones: readonly string[], open: readonly string[], policies = '') => `table inet firewalld {
-\tchain filter_INPUT_ZONES {
-${zones.map((zone) => `\t\t${zone}\n`).join('')}\t\tgoto filter_IN_public
-\t}
-\tchain filter_IN_public {
-\t\tjump filter_IN_public_allow
-\t\treject with icmpx admin-prohibited
-\t}
-\tchain filter_IN_home {
-\t\taccept
-\t}
-\tchain filter_IN_public_allow {
-${open.map((rule) => `\t\t${rule}\n`).join('')}\t}
-${policies}}
-`;
-  const TOLD = firewalld(
-    ['ip saddr 10.244.0.0/16 goto filter_IN_skein', 'iifname "skein0" goto filter_IN_skein'],
-    ['tcp dport 6443 accept', 'tcp dport 7443 accept', 'tcp dport 10000-11000 accept', 'udp dport 8472 accept'],
-    '\tchain filter_FWD_policy_skein-pods {\n\t\taccept\n\t}\n',
-  );
+  /** As firewall-cmd 2.3.1 prints a zone, without the fields that are not read. */
+  const zone = (title: string, fields: Record<string, string> = {}, ...rules: string[]) => {
+    const all = {
+      target: 'default',
+      interfaces: '',
+      sources: '',
+      services: '',
+      ports: '',
+      ...fields,
+      'rich rules': '',
+    };
+    const lines = Object.entries(all).map(([name, value]) => `  ${name}: ${value}`);
+    return [title, ...lines, ...rules.map((rule) => `\t${rule}`), '\n'].join('\n');
+  };
+  const PODS = zone('skein (active)', { target: 'ACCEPT', interfaces: 'skein0', sources: '10.244.0.0/16' });
+  const OPEN = zone('public (default, active)', { ports: '6443/tcp 7443/tcp 10000-11000/tcp 8472/udp' });
+  const firewalld = (zones: () => string) =>
+    machine({
+      [TABLE]: zones,
+      [RELOAD]: '',
+      'firewall-cmd --list-all-zones': zones,
+      'firewall-cmd --get-default-zone': 'public\n',
+      'firewall-cmd --get-active-policies': 'skein-pods\n  ingress-zones: ANY\n  egress-zones: skein\n',
+      'firewall-cmd --info-service=kube-control-plane': 'kube-control-plane\n  ports: \n  includes: kube-apiserver\n',
+      'firewall-cmd --info-service=kube-apiserver': 'kube-apiserver\n  ports: 6443/tcp\n  includes: \n',
+    });
 
-  it('that is firewalld is told of pods for good, and once', async () => {
-    let table = firewalld([], []);
-    const { calls, firewall } = machine({ [TABLE]: () => table, [RELOAD]: '' });
+  it('that is firewalld is configured for pods permanently, and reloaded once', async () => {
+    let zones = OPEN;
+    const { calls, firewall } = firewalld(() => zones);
+    const reloads = () => calls.splice(0).filter((call) => call === RELOAD).length;
     await firewall.admit('');
-    assert.deepEqual(calls.splice(0), [TABLE, RELOAD]);
-    const zone = await readFile(join(directory, 'zones/skein.xml'), 'utf8');
-    assert.match(zone, /<zone target="ACCEPT">[^]*<interface name="skein0"\/>\s+<source address="10.244.0.0\/16"\/>/);
+    assert.equal(reloads(), 1);
+    const written = await readFile(join(directory, 'zones/skein.xml'), 'utf8');
+    assert.match(
+      written,
+      /<zone target="ACCEPT">[^]*<interface name="skein0"\/>\s+<source address="10.244.0.0\/16"\/>/,
+    );
     assert.match(await readFile(join(directory, 'policies/skein-pods.xml'), 'utf8'), /<egress-zone name="skein"\/>/);
-    assert.match((await firewall.admit('')) ?? '', /refuses traffic of pods.*: it does not go by its files$/);
-    table = TOLD;
-    assert.equal(await firewall.admit(''), undefined);
-    assert.deepEqual(calls.splice(0), [TABLE, TABLE]);
-    table = firewalld([], []);
+    assert.match((await firewall.admit('')) ?? '', /refuses traffic of pods.*: it does not apply zones\/skein.xml/);
+    zones = OPEN + PODS;
+    assert.deepEqual([await firewall.admit(''), reloads()], [undefined, 0]);
     await firewall.admit('');
-    assert.deepEqual(calls, [TABLE, RELOAD]);
-    table = TOLD;
+    assert.deepEqual(calls, [TABLE]);
     await firewall.withdraw();
-    assert.deepEqual([await readdir(join(directory, 'zones')), calls.at(-1)], [[], RELOAD]);
+    assert.deepEqual([await readdir(join(directory, 'zones')), reloads()], [[], 1]);
   });
 
-  it('that is firewalld and cannot be told is for a person', async () => {
-    const { firewall } = machine({ [TABLE]: firewalld([], []) });
-    assert.match((await firewall.admit('')) ?? '', /refuses traffic of pods, and could not be told of them: no bus$/);
+  it('that is firewalld and does not answer is reported', async () => {
+    const { firewall } = machine({ [TABLE]: '' });
+    assert.match(
+      (await firewall.admit('')) ?? '',
+      /refuses traffic of pods, and could not be configured for them: no bus$/,
+    );
   });
 
-  it('that is firewalld is read for what other machines ask, in the zone that they come by', () => {
-    const closed = firewalld(['iifname "eth1" goto filter_IN_home'], ['tcp dport 6443 accept']);
-    assert.deepEqual(refusedByFirewalld(closed, 'eth0', all), ['7443/tcp', '10250/tcp', '8472/udp']);
-    assert.deepEqual(refusedByFirewalld(closed, 'eth1', all), []);
-    const known = firewalld(['ip saddr 10.0.0.0/24 goto filter_IN_home'], []);
-    assert.deepEqual(refusedByFirewalld(known, 'eth0', all), []);
-    assert.deepEqual(refusedByFirewalld(TOLD, 'eth0', all), []);
+  it('that is firewalld is asked which ports are closed in the zone that other machines enter', async () => {
+    const refused = async (uplink: string, ...zones: string[]) =>
+      /^firewalld refuses (.*) to others/.exec(
+        (await firewalld(() => PODS + zones.join('')).firewall.admit('', { uplink })) ?? '',
+      )?.[1];
+    const some = zone(
+      'public',
+      { services: 'kube-control-plane' },
+      'rule family="ipv4" source address="10.0.0.0/8" port port="7443" protocol="tcp" accept',
+    );
+    const home = zone('home', { target: 'ACCEPT', interfaces: 'eth1' });
+    assert.equal(await refused('eth0', some, home), '10250/tcp, 8472/udp');
+    assert.equal(await refused('eth1', some, home), undefined);
+    assert.equal(await refused('eth0', some, zone('trusted', { target: 'ACCEPT', sources: '10.0.0.0/24' })), undefined);
   });
 
   describe('that is a table of nftables', () => {
