@@ -26,7 +26,9 @@ until [ -S /run/docker.sock ]; do
   sleep 0.1
 done
 if [ -n "$WAITS" ]; then
-  until [ -s "$token_file" ]; do sleep 0.1; done
+  # The agent deletes the token once it has joined.
+  until [ -s "$token_file" ] || [ -e "$token_file.received" ]; do sleep 0.1; done
+  : >"$token_file.received"
   export SKEIN_JOIN="@$token_file"
 fi
 while :; do

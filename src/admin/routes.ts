@@ -42,7 +42,10 @@ export interface AdminDeps {
   join(body: Uint8Array, witness: boolean): Promise<JoinAnswer>;
   status(): unknown;
   readonly tokens: {
-    create(ttlSeconds: number): Promise<{ readonly token: string; readonly id: string; readonly expires: string }>;
+    create(
+      ttlSeconds: number,
+      witness: boolean,
+    ): Promise<{ readonly token: string; readonly id: string; readonly expires: string }>;
     list(): Promise<readonly { readonly id: string; readonly expires: string }[]>;
     revoke(id: string): Promise<boolean>;
   };
@@ -180,7 +183,7 @@ function clusterRoutes(deps: AdminDeps): Route[] {
     deadlineMs: MINUTE,
     serve,
   });
-  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body));
+  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body), isForWitness(body));
   const revokeToken = async ({ rest }: RouteCall) => {
     if (!(await deps.tokens.revoke(rest))) throw notFoundPath();
     return { id: rest };
@@ -239,6 +242,13 @@ function transferRoutes(deps: AdminDeps): Route[] {
       ),
     },
   ];
+}
+
+/** Of a body that {@link ttlOf} has accepted. */
+function isForWitness(body: Buffer): boolean {
+  const { witness = false } = JSON.parse(body.toString()) as { witness?: unknown };
+  if (typeof witness !== 'boolean') throw badRequest('witness must be true or false');
+  return witness;
 }
 
 function ttlOf(body: Buffer): number {

@@ -24,6 +24,7 @@ import type { Authenticator } from '../security/authn/authenticator.js';
 import type { Sessions } from '../security/authn/sessions.js';
 import type { Authorizer } from '../security/authz/authorizer.js';
 import { meshKeysOf } from '../p2p/libp2p/identity.js';
+import type { PeerId } from '../p2p/transport.js';
 import { handleJoin } from '../security/ca/join-server.js';
 import { createToken, parseToken } from '../security/ca/token.js';
 import type { ServiceAccounts } from '../security/serviceaccounts/service-accounts.js';
@@ -218,7 +219,13 @@ function createExtension(
       membership
         .members()
         .filter((member) => member.name === name)
-        .map(({ id, liveness }) => ({ peerId: id, alive: liveness !== 'dead' })),
+        .map(({ id, liveness, witness }) => ({ peerId: id, alive: liveness !== 'dead', witness: witness === true }))
+        .concat(
+          // Registered peers that were not heard from since this one started.
+          (replica.registry?.peers ?? [])
+            .filter((peer) => peer.name === name)
+            .map(({ id, witness }) => ({ peerId: id as PeerId, alive: false, witness: witness === true })),
+        ),
     unfit: (formats: VersionRange) =>
       formatRefusal({ formats: FORMATS, level: replica.level }, { formats, level: FIRST_FORMAT }),
     peers: () => membership.members().map(({ id, addresses }) => ({ id, addresses })),
@@ -232,16 +239,21 @@ function createExtension(
       ]),
     join: (body, witness) => handleJoin(joinDeps, body, witness),
     tokens: {
-      create: async (ttlSeconds) => {
+      create: async (ttlSeconds, witness) => {
         // This peer first: it is certainly up to date on the token.
         const others = endpoints.current().map(({ ip, port }) => `${ip}:${port}`);
         const addresses = [...new Set([`${address.current}:${config.apiPort}`, ...others])];
-        const request = { addresses, caHash: ca.hash, ttlMs: ttlSeconds * 1000 };
+        const request = { addresses, caHash: ca.hash, ttlMs: ttlSeconds * 1000, witness };
         const token = await createToken({ clock, random, store: tokens }, request);
         const { id, expiresMs } = parseToken(token, clock.nowMs());
-        return { token, id, expires: rfc3339(expiresMs) };
+        return { token, id, expires: rfc3339(expiresMs), ...(witness ? { witness } : {}) };
       },
-      list: async () => (await tokens.list()).map(({ id, expiresMs }) => ({ id, expires: rfc3339(expiresMs) })),
+      list: async () =>
+        (await tokens.list()).map(({ id, expiresMs, witness }) => ({
+          id,
+          expires: rfc3339(expiresMs),
+          ...(witness ? { witness } : {}),
+        })),
       revoke: (id) => tokens.revoke(id),
     },
     removePeer: async (name, force) => {

@@ -2,10 +2,12 @@
  * The agent's configuration: one schema holds type, default, unit and doc of every setting. File < environment < flag;
  * checked before anything is touched; frozen.
  */
+import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isIP, isIPv4 } from 'node:net';
 import { parse as parseYaml } from 'yaml';
 import * as z from 'zod';
+import { hasJoined } from '../security/ca/has-identity.js';
 import { parseCidr } from '../base/ipv4.js';
 import { isClusterPrefix } from '../api/cluster-ipv6.js';
 import { canonicalNetwork } from '../node/ingress/emitter.js';
@@ -96,6 +98,9 @@ export const agentConfigSchema = z.strictObject({
   p2pPort: port.default(7443).describe('TCP port for connections between peers (libp2p)'),
   kubeletPort: port.default(10_250).describe('TCP port of the kubelet (HTTPS: logs, exec, metrics, images)'),
   readOnlyPort: port.default(10_255).describe("TCP port of the kubelet's read-only HTTP server; 0 disables it"),
+  proxyHealthPort: port
+    .default(10_256)
+    .describe('TCP port at which the Service proxy answers /healthz and /livez; 0 switches it off'),
   readOnlyDetails: flag
     .default(false)
     .describe('Show environment, arguments and annotations of pods on the read-only port to other machines too'),
@@ -103,7 +108,7 @@ export const agentConfigSchema = z.strictObject({
     .string()
     .optional()
     .describe(
-      'Join token of a cluster, or @FILE to read it from a file. Without it the first start creates a new cluster',
+      'Join token of a cluster, or @FILE to read it from a file, which is deleted after the join. Without it the first start creates a new cluster',
     ),
   witness: flag
     .default(false)
@@ -339,7 +344,7 @@ export function loadConfig(
   // Docker's own variable, where nothing of ours says otherwise.
   const docker = environment['DOCKER_HOST'] ? { dockerHost: environment['DOCKER_HOST'] } : {};
   const merged: Record<string, unknown> = { ...docker, ...readConfigFile(file), ...fromEnvironment, ...given };
-  const parsed = agentConfigSchema.safeParse({ ...merged, ...tokenFromFile(merged['join']) });
+  const parsed = agentConfigSchema.safeParse({ ...merged, ...tokenFromFile(merged) });
   if (!parsed.success) {
     const sourceOf = (key: string) =>
       key in given ? flagName(key) : key in fromEnvironment ? environmentName(key) : (file ?? 'DOCKER_HOST');
@@ -355,12 +360,15 @@ export function loadConfig(
 }
 
 /** A token in a file is not seen in `ps`. */
-function tokenFromFile(join: unknown): { readonly join?: string } {
+function tokenFromFile({ join, dataDir }: Record<string, unknown>): { readonly join?: string | undefined } {
   if (typeof join !== 'string' || !join.startsWith('@')) return {};
   const path = join.slice(1);
   try {
     return { join: readTextFile(path).trim() };
   } catch (cause) {
+    // The file is deleted once it has been used.
+    const directory = agentConfigSchema.shape.dataDir.safeParse(dataDir).data;
+    if (!existsSync(path) && directory !== undefined && hasJoined(directory)) return { join: undefined };
     throw new ConfigError(`cannot read the token in ${path}: ${(cause as Error).message}`, { cause });
   }
 }

@@ -17,13 +17,13 @@ const SILENT: VersionRange = Object.freeze({ oldest: FIRST_FORMAT, newest: FIRST
 
 type Detoured = readonly [from: PeerId, to: PeerId, message: Uint8Array];
 
-/** Between a full peer and a witness: what that may see, and what it gives back. */
+/** Between a full peer and a witness: what that may see, and what it gives back. Undefined is a message that does not pass. */
 export interface MessageSeal {
-  closed(message: Uint8Array): Uint8Array;
-  opened(message: Uint8Array): Uint8Array;
+  closed(message: Uint8Array): Uint8Array | undefined;
+  opened(message: Uint8Array): Uint8Array | undefined;
   /** A message between full peers that a witness passes on; and as it was. */
   wrapped(message: Uint8Array): Uint8Array;
-  unwrapped(message: Uint8Array): Uint8Array;
+  unwrapped(message: Uint8Array): Uint8Array | undefined;
 }
 
 /**
@@ -48,8 +48,7 @@ export function createPeerNetwork(
     onDisconnected: ({ id }) => formats.delete(id),
   });
   const isWitness = (peer: string) =>
-    proved.get(peer) ??
-    membership.members().some(({ id, attributes }) => id === peer && attributes['witness'] === true);
+    proved.get(peer) ?? membership.members().some(({ id, witness }) => id === peer && witness === true);
   return {
     self,
     isWitness,
@@ -58,21 +57,30 @@ export function createPeerNetwork(
     send(to, content) {
       const toWitness = isWitness(to);
       const message = seal && toWitness ? seal.closed(content) : content;
+      if (!message) return false;
       const via = membership.detour(to as PeerId);
       if (via === undefined) return transport.send(to as PeerId, CHANNEL, message);
       const passed = seal && !toWitness && isWitness(via) ? seal.wrapped(message) : message;
       return transport.send(via, DETOUR_CHANNEL, pack([self, to, passed]));
     },
     onMessage(listener) {
-      const handler = (from: string, message: Uint8Array) =>
-        listener(from, seal && isWitness(from) ? seal.opened(message) : (seal?.unwrapped(message) ?? message));
+      const opened = (from: string, via: string, message: Uint8Array) => {
+        if (!seal) return message;
+        if (isWitness(from)) return seal.opened(message);
+        // Unless a full peer wrapped it, a witness could speak in that peer's name.
+        return isWitness(via) ? seal.unwrapped(message) : message;
+      };
+      const handler = (from: string, sent: Uint8Array, via = from) => {
+        const message = opened(from, via, sent);
+        if (message) listener(from, message);
+      };
       const stops = [
         transport.onMessage(CHANNEL, handler),
         transport.onMessage(DETOUR_CHANNEL, (sender, envelope) => {
           const [from, to, message] = unpack(envelope) as Detoured;
           // One hop: passed on from who wrote it to whom it is for. A stranger, or who is taken for dead, is not listened to.
           if (to !== self && from === sender) transport.send(to, DETOUR_CHANNEL, envelope);
-          else if (to === self && membership.alive().includes(from)) handler(from, message);
+          else if (to === self && membership.alive().includes(from)) handler(from, message, sender);
         }),
       ];
       return () => stops.forEach((stop) => stop());

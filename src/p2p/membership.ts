@@ -61,6 +61,10 @@ type Message =
   | readonly [4]
   | readonly [5, PeerId];
 
+/** A witness is believed only about its address and version: it cannot pose as a node or an API server, nor vouch for machines. */
+const trusted = ({ witness }: PeerInfo, said: Attributes): Attributes =>
+  witness ? { address: said['address'], version: said['version'], witness: true, displaced: true } : said;
+
 export class Membership implements Service, MembershipView {
   readonly name = 'membership';
   private readonly packr = new Packr({ useRecords: false, variableMapSize: true });
@@ -131,7 +135,7 @@ export class Membership implements Service, MembershipView {
       ...peer,
       liveness,
       sinceMs,
-      attributes: this.attributes.get(peer.id)?.value ?? {},
+      attributes: trusted(peer, this.attributes.get(peer.id)?.value ?? {}),
     }));
     return [self, ...others].toSorted((a, b) => (a.id < b.id ? -1 : 1));
   }

@@ -1,6 +1,7 @@
 /** Two agents and a witness, as processes. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MAIN } from './harness/program.js';
@@ -28,8 +29,16 @@ describe('a witness', function () {
     await first.start(MAIN);
     await first.ready(1);
     const token = await first.skein(MAIN, 'token', 'create');
-    await Promise.all([second.start(MAIN, '--join', token), witness.start(MAIN, '--join', token, '--witness')]);
+    const tokenFile = join(folder, 'token');
+    await writeFile(tokenFile, await first.skein(MAIN, 'token', 'create', '--witness'));
+    const asWitness = ['--join', `@${tokenFile}`, '--witness'];
+    await Promise.all([second.start(MAIN, '--join', token), witness.start(MAIN, ...asWitness)]);
     await eventually('all are registered', 90_000, async () => (await second.status()).registered.length === 3);
+    await eventually('the token is deleted', 30_000, () => Promise.resolve(!existsSync(tokenFile)));
+    await witness.stop();
+    await eventually('the witness is gone', 30_000, async () => (await second.status()).view?.voters.length === 2);
+    await witness.start(MAIN, ...asWitness);
+    await second.ready(3);
     await first.kill();
     const api = await second.open();
     const write = () => api.call('POST', LEASES, { metadata: { generateName: 'lease-' } });

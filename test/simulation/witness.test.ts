@@ -1,7 +1,13 @@
 /** Two machines and a witness: either machine may die, and what is secret stays among the two. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
+import type { PeerId } from '../../src/p2p/transport.js';
+import { pack, seal, START, unseal, type Position } from '../../src/store/log-entry.js';
+import { encodeHeld } from '../../src/store/packed-record.js';
+import { META, recordWrite } from '../../src/store/replication/storage.js';
+import { encodeMessage, type Message } from '../../src/store/replication/messages.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { configMap, requestOf } from './clients.js';
 import { Stage } from './stage.js';
 
 const LEASE = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
@@ -76,6 +82,73 @@ describe('two machines and a witness', function () {
     assert.deepEqual(stage.names(b), ['while-b-was-away']);
     await stage.until(() => b.replica.view?.voters.length === 2, 'a majority');
     assert.equal(await addLease(stage, b, 'after'), 201);
+  });
+
+  it('show it no Secret when it catches up with a peer that restarted', async () => {
+    const stage = await Stage.of(3, 24, 1);
+    const [a, b, witness] = [0, 1, 2].map((i) => stage.peer(i)) as [SimPeer, SimPeer, SimPeer];
+    witness.crash();
+    for (let i = 0; i < 100; i++) {
+      const object = { ...secret, metadata: { name: `s${i}`, namespace: 'default' } };
+      assert.equal(await stage.write(a, { verb: 'create', resource: 'secrets', name: '', object }), 201);
+    }
+    await stage.cluster.clock.run(5_000);
+    for (const peer of [a, b]) peer.crash();
+    for (const peer of [a, b, witness]) await stage.cluster.until(peer.start());
+    await stage.until(() => witness.replica.list('', 'secrets').length === 100, 'the witness has caught up');
+    assert.ok(!JSON.stringify(witness.replica.list('', 'secrets')).includes(secret.data.password));
+  });
+
+  it('take no write from it, directly or in the name of a peer, and do not follow it', async () => {
+    const stage = await Stage.of(3, 25, 1);
+    const leader = stage.cluster.leader as SimPeer;
+    const [other, witness] = [stage.peer(leader === stage.peer(0) ? 1 : 0), stage.peer(2)];
+    const write = (name: string): Message => {
+      const request = requestOf(name, { verb: 'create', resource: 'configmaps', name: '', object: configMap(name) });
+      return { t: 'write', id: name, request, full: true };
+    };
+    const send = (from: SimPeer, message: Message, as?: PeerId) =>
+      from.life?.transport.send(
+        leader.id,
+        as ? 'store-detour' : 'store',
+        as ? pack([as, leader.id, encodeMessage(message)]) : encodeMessage(message),
+      );
+    const { epoch } = leader.replica.view ?? assert.fail();
+    const higher = { n: epoch.n + 1, leader: witness.id };
+    send(witness, write('direct'));
+    send(witness, write('disguised'), other.id);
+    send(witness, { t: 'prepare', epoch: higher, component: { size: 9, epoch: higher } });
+    const endless = { n: 2 ** 53, leader: witness.id };
+    send(witness, { t: 'nack', epoch, promised: endless, state: { epoch: endless, leader: '', size: 0, head: START } });
+    send(other, write('of-a-peer'));
+    await stage.cluster.clock.run(3_000);
+    assert.deepEqual([stage.names(leader), leader.replica.view?.epoch], [['of-a-peer'], epoch]);
+  });
+
+  it('take no object from its disk while both have been in step', async () => {
+    const stage = await Stage.of(3, 26, 1);
+    const [a, witness] = [stage.peer(0), stage.peer(2)];
+    await stage.create(a, 'real');
+    await stage.cluster.clock.run(5_000);
+    const real = encodeHeld(
+      witness.replica.snapshot().records.find(({ key }) => key.endsWith('/real')) ?? assert.fail(),
+    );
+    const record = unseal(real) as { key: string; value: string };
+    const [key, value] = [record.key, record.value].map((text) => text.replace('real', 'forged')) as [string, string];
+    witness.crash();
+    // A log that ends on no known line makes the sequencer compare all records.
+    const disk = witness.disk.handle();
+    const meta = unseal((await stage.cluster.until(disk.get(META))) ?? assert.fail()) as { applied: Position };
+    const applied = { revision: meta.applied.revision + 100, epoch: { n: 1, leader: 'nobody' } };
+    const forged = [
+      recordWrite(key, seal({ ...record, key, value })),
+      { type: 'put', key: META, value: seal({ ...meta, applied, base: applied }) } as const,
+    ];
+    await stage.cluster.until(disk.write(forged, { sync: true }));
+    await stage.cluster.until(witness.start());
+    assert.deepEqual(stage.names(witness), ['forged', 'real']);
+    await stage.until(() => stage.cluster.isSettled(), 'the witness is back');
+    assert.deepEqual([stage.names(a), stage.names(witness)], [['real'], ['real']]);
   });
 
   it('lose nothing acknowledged when one dies at any moment: the other has it too', async () => {

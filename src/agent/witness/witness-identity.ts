@@ -4,12 +4,10 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { renameForGood } from '../../base/directories.js';
 import type { MeshKeys } from '../../p2p/libp2p/identity.js';
-import { hasIdentity } from '../../security/ca/has-identity.js';
+import { hasIdentity, WITNESS_FILE } from '../../security/ca/has-identity.js';
 import { FORMATS } from '../../store/formats.js';
 import type { AgentConfig } from '../config.js';
 import type { MeshEnrolment } from '../mesh.js';
-
-const FILE = 'witness.json';
 
 interface WitnessIdentity {
   readonly nodeName: string;
@@ -56,7 +54,7 @@ export async function enrolWitness(
 }
 
 async function load(dataDir: string): Promise<WitnessIdentity | undefined> {
-  const path = join(dataDir, FILE);
+  const path = join(dataDir, WITNESS_FILE);
   const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;
@@ -86,7 +84,7 @@ async function save(dataDir: string, { peerKey, membership, clusterSecret, ...re
     prologue: text(prologue),
     tag,
   };
-  const path = join(dataDir, FILE);
+  const path = join(dataDir, WITNESS_FILE);
   const file = await open(`${path}.new`, 'w', 0o600);
   try {
     await file.writeFile(`${JSON.stringify(saved, undefined, 2)}\n`);

@@ -27,6 +27,8 @@ import { createMesh } from '../mesh.js';
 import { createPeerNetwork } from '../../cluster/peer-network.js';
 import { PeerSearch } from '../../cluster/peer-search.js';
 import { replicaSettings } from '../replica-settings.js';
+import { witnessNetwork } from '../../cluster/witness/witness-network.js';
+import { removeDamagedStores, scrubStore } from './scrub.js';
 import { enrolWitness } from './witness-identity.js';
 import type { RunOptions } from '../run-options.js';
 
@@ -44,6 +46,8 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   const address = await MachineAddress.find(base, config);
   const enrolment = await enrolWitness(base, config, [address.current]);
   const gate = new PeerAllowlist();
+  const store = join(config.dataDir, 'store');
+  await scrubStore(base, store);
   keepFewTexts();
   const mesh = createMesh(base, config, address, listenHostOf(config, address), enrolment, gate, {
     version: 'witness',
@@ -54,8 +58,8 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   const replica = new Replica(
     {
       ...base,
-      disk: new LevelDisk(join(config.dataDir, 'store'), base.clock, DISK_BUFFER_BYTES),
-      network: createPeerNetwork(transport, membership),
+      disk: new LevelDisk(store, base.clock, DISK_BUFFER_BYTES),
+      network: witnessNetwork(createPeerNetwork(transport, membership)),
       policies: witnessPolicies(),
       executor: () => {
         throw new Error('a witness orders nothing');
@@ -78,6 +82,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   const group = new ServiceGroup('witness', [address, ...mesh.services, replica, search, gatekeeper], log);
   const forget = address.onChange(() => mesh.announce());
   await group.start(onProgress);
+  await removeDamagedStores(store);
   log.info('ready', { witness: enrolment.identity.nodeName, cluster: enrolment.identity.clusterId });
   onReady?.();
   try {

@@ -132,7 +132,10 @@ async function runUntilStopped(
     await runAgent(config, {
       signal: stop.signal,
       onProgress: () => systemd.progress(),
-      onReady: () => systemd.ready(),
+      onReady: () => {
+        systemd.ready();
+        if (config.join !== undefined) void forgetToken(config.join, flags, file, context);
+      },
     });
   } catch (error) {
     // The agent says anticipated faults in one line; SKEIN_DEBUG shows where it came from.
@@ -141,6 +144,20 @@ async function runUntilStopped(
   } finally {
     process.off('SIGINT', onSignal);
     process.off('SIGTERM', onSignal);
+  }
+}
+
+async function forgetToken(
+  token: string,
+  flags: Record<string, unknown>,
+  configFile: string | undefined,
+  context: CliContext,
+): Promise<void> {
+  try {
+    const { deleteTokenFile } = await import('../../agent/join-token-file.js');
+    await deleteTokenFile({ token, given: flags['join'] ?? context.env['SKEIN_JOIN'], configFile });
+  } catch (error) {
+    context.stderr.write(`warning: the join token's file may still exist: ${(error as Error).message}\n`);
   }
 }
 

@@ -11,16 +11,21 @@ const PATH = '/skein/v1/tokens';
 
 interface Created {
   readonly token: string;
+  readonly id: string;
+  readonly witness?: boolean;
 }
 
 interface Listed {
-  readonly items: readonly { readonly id: string; readonly expires: string }[];
+  readonly items: readonly { readonly id: string; readonly expires: string; readonly witness?: boolean }[];
 }
+
+type CreateFlags = ConnectionFlags & { readonly ttl: string; readonly witness?: boolean };
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command.command('create').description('Print a new token for `skein agent --join`'))
     .option('--ttl <duration>', 'Lifetime of the token, such as 30m or 24h', '24h')
-    .action((flags: ConnectionFlags & { ttl: string }) => create(flags, context));
+    .option('--witness', 'Create a token that admits only a witness, not a full peer')
+    .action((flags: CreateFlags) => create(flags, context));
   addConnectionOptions(command.command('list').description('List valid join tokens')).action((flags: ConnectionFlags) =>
     list(flags, context),
   );
@@ -29,14 +34,19 @@ export function configure(command: Command, context: CliContext): void {
     .action((id: string, flags: ConnectionFlags) => revoke(id, flags, context));
 }
 
-async function create(flags: ConnectionFlags & { ttl: string }, context: CliContext): Promise<void> {
+async function create(flags: CreateFlags, context: CliContext): Promise<void> {
   const ttlMs = parseDuration(flags.ttl);
   if (ttlMs === undefined || ttlMs < 1_000) {
     throw new UsageError(`--ttl: "${flags.ttl}" is not a duration of a second or more, such as 30m or 24h`);
   }
   const { client } = await connect(flags, context);
-  const body = JSON.stringify({ ttlSeconds: Math.round(ttlMs / 1000) });
-  const { token } = await client.connection.json<Created>({ method: 'POST', path: PATH, body });
+  const body = JSON.stringify({ ttlSeconds: Math.round(ttlMs / 1000), witness: flags.witness });
+  const { token, id, witness } = await client.connection.json<Created>({ method: 'POST', path: PATH, body });
+  if (flags.witness && !witness) {
+    // An earlier release ignores the field and creates a token for a full peer.
+    await client.connection.request({ method: 'DELETE', path: `${PATH}/${encodeURIComponent(id)}` });
+    throw new CliError('this peer cannot create witness tokens: upgrade it first', 1);
+  }
   context.stdout.write(`${token}\n`);
 }
 
@@ -47,12 +57,18 @@ async function list(flags: ConnectionFlags, context: CliContext): Promise<void> 
     context.stderr.write('No tokens found.\n');
     return;
   }
+  const anyWitness = items.some(({ witness }) => witness);
   const now = context.clock.nowMs();
-  const rows = items.map(({ id, expires }) => {
+  const rows = items.map(({ id, expires, witness }) => {
     const left = Date.parse(expires) - now;
-    return [id, left > 0 ? shortDuration(left) : '<expired>', expires];
+    return [
+      id,
+      left > 0 ? shortDuration(left) : '<expired>',
+      expires,
+      ...(anyWitness ? [witness ? 'witness' : 'any'] : []),
+    ];
   });
-  context.stdout.write(columns([['ID', 'TTL', 'EXPIRES'], ...rows]));
+  context.stdout.write(columns([['ID', 'TTL', 'EXPIRES', ...(anyWitness ? ['ADMITS'] : [])], ...rows]));
 }
 
 async function revoke(id: string, flags: ConnectionFlags, context: CliContext): Promise<void> {

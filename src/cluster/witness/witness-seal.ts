@@ -1,7 +1,7 @@
 /**
  * What a witness gets to see of the cluster's state: everything but what is secret. In messages to it the content of Secrets, of what merges
  * overrode, and of answers to requests is encrypted with a key that only full peers can derive. It keeps that as it comes; when a peer
- * needs it back, because nobody else has it, it is read again.
+ * needs it back, because nobody else has it, it is read again. Which messages pass at all is in witness-messages.ts.
  *
  * The same content is encrypted to the same text, so that the witness can tell what a write changed as any other peer does.
  */
@@ -18,16 +18,10 @@ import {
   type Frame,
   type LoggedReply,
 } from '../../store/log-entry.js';
-import { parseKey } from '../../store/object-store.js';
-import { CONFLICT_KIND } from '../../store/replication/conflict-log.js';
 import type { Message } from '../../store/replication/messages.js';
-import { laterStamp, type Stamp } from '../../store/stamp.js';
-
-const SECRET_KINDS: ReadonlySet<string> = new Set(['/secrets', CONFLICT_KIND]);
-const isSecret = (key: string): boolean => {
-  const { group, resource } = parseKey(key);
-  return SECRET_KINDS.has(`${group}/${resource}`);
-};
+import { laterStamp } from '../../store/stamp.js';
+import { ciphertextOf, isSecret, sealedObject, withValue, type EncodedRecord } from './secret-records.js';
+import { filtered, FROM_WITNESS, toWitness, type MessageOf } from './witness-messages.js';
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
@@ -39,18 +33,13 @@ interface SealedObject extends KubeObject {
   readonly sealed: string;
 }
 
-/** A record as it is on the wire and on disk; see `encodeRecord`. */
-interface EncodedRecord {
-  readonly key: string;
-  readonly parts: { readonly metadata: Stamp; readonly spec: Stamp };
-  readonly value?: string;
-  readonly document?: Uint8Array;
-  readonly pending: readonly (readonly [Stamp, string?])[];
-}
-
 export class WitnessSeal {
   private readonly key: Buffer;
   private readonly nonceKey: Buffer;
+  private readonly outgoing = toWitness({
+    frame: (bytes) => this.closedFrame(bytes),
+    record: (bytes) => this.closedRecord(bytes),
+  });
 
   constructor(clusterSecret: Uint8Array) {
     const derive = (use: string) => Buffer.from(hkdfSync('sha256', clusterSecret, new Uint8Array(0), use, 32));
@@ -58,62 +47,80 @@ export class WitnessSeal {
     this.nonceKey = derive('skein witness nonce v1');
   }
 
-  /** A message of a full peer as a witness may have it. */
-  closed(bytes: Uint8Array): Uint8Array {
-    return rewritten(bytes, (message) => {
-      if (message.t === 'append' && message.frame) return { ...message, frame: this.closedFrame(message.frame) };
-      if (message.t !== 'sync-install') return message;
-      const { pasts: _, ...rest } = message;
-      return { ...rest, records: message.records.map((record) => this.closedRecord(record)) };
-    });
+  /** A message of a full peer as a witness may have it; undefined when it may not. */
+  closed(bytes: Uint8Array): Uint8Array | undefined {
+    return rewritten(bytes, (message) => filtered(this.outgoing, message));
   }
 
-  /** What a witness says, as a full peer understands it. */
-  opened(bytes: Uint8Array): Uint8Array {
-    return rewritten(bytes, (message) =>
-      message.t === 'sync-offer'
-        ? {
-            ...message,
-            records: message.records.map((record) => this.openedRecord(record)),
-            replies: message.replies.map((reply) => this.openedReply(reply)),
-          }
-        : message,
-    );
+  /** What a witness says, as a full peer understands it; undefined when it may not say that. */
+  opened(bytes: Uint8Array): Uint8Array | undefined {
+    return rewritten(bytes, (sent) => {
+      const message = filtered(FROM_WITNESS, sent);
+      return message?.t === 'sync-offer' ? this.openedOffer(message) : message;
+    });
   }
 
   wrapped(bytes: Uint8Array): Uint8Array {
     return Buffer.concat([WRAPPED, this.encryptBytes(bytes)]);
   }
 
-  unwrapped(bytes: Uint8Array): Uint8Array {
-    return bytes[0] === WRAPPED[0] ? this.decryptBytes(Buffer.from(bytes.subarray(1))) : bytes;
+  /** Undefined unless a full peer wrapped it. */
+  unwrapped(bytes: Uint8Array): Uint8Array | undefined {
+    return bytes[0] === WRAPPED[0] ? orUndefined(() => this.decryptBytes(Buffer.from(bytes.subarray(1)))) : undefined;
   }
 
   private closedFrame(bytes: Uint8Array): Uint8Array {
-    const frame = unseal(bytes) as Frame;
-    const entries = frame.entries.map((entry): Entry => {
-      if (entry.op === 'put' && isSecret(entry.key)) return { ...entry, value: this.closedValue(entry.value) };
-      return entry.op === 'merge' ? { ...entry, record: this.closedRecord(entry.record) } : entry;
-    });
-    const replies = frame.replies.map((reply): LoggedReply =>
-      reply.body === undefined ? reply : { ...reply, body: `${CLOSED_BODY}${this.encrypt(reply.body)}` },
-    );
-    return seal({ ...frame, entries, replies }, formatOf(bytes));
+    const { epoch, previous, entries, replies } = unseal(bytes) as Frame;
+    const frame: Required<Frame> = {
+      epoch,
+      previous,
+      entries: entries.map((entry) => this.closedEntry(entry)),
+      replies: replies.map((reply): LoggedReply =>
+        reply.body === undefined ? reply : { ...reply, body: `${CLOSED_BODY}${this.encrypt(reply.body)}` },
+      ),
+    };
+    return seal(frame, formatOf(bytes));
+  }
+
+  private closedEntry(entry: Entry): Entry {
+    switch (entry.op) {
+      case 'put':
+        return isSecret(entry.key) ? { ...entry, value: this.closedValue(entry.value) } : entry;
+      case 'merge':
+        return { ...entry, record: this.closedRecord(entry.record) };
+      case 'delete':
+      case 'reign':
+        return entry;
+    }
   }
 
   private closedRecord(bytes: Uint8Array): Uint8Array {
     const record = unseal(bytes) as EncodedRecord;
-    if (record.value === undefined || !isSecret(record.key)) return bytes;
-    const { document: _, ...rest } = record;
-    return seal({ ...rest, value: this.closedValue(record.value), pending: [] }, formatOf(bytes));
+    if (!isSecret(record.key)) return bytes;
+    return withValue(bytes, record, record.value === undefined ? undefined : this.closedValue(record.value));
   }
 
-  private openedRecord(bytes: Uint8Array): Uint8Array {
-    const record = unseal(bytes) as EncodedRecord;
-    if (record.value === undefined || !isSecret(record.key)) return bytes;
-    const { parts } = record;
-    const pending = [[laterStamp(parts.metadata, parts.spec)]];
-    return seal({ ...record, value: this.openedValue(record.value), pending }, formatOf(bytes));
+  /** A secret object counts only if a full peer sealed it. For any other the witness is sent the sequencer's. */
+  private openedOffer(offer: MessageOf<'sync-offer'>): Message {
+    const wants = [...offer.wants];
+    const records = offer.records.flatMap((bytes) => {
+      const record = unseal(bytes) as EncodedRecord;
+      const { key, value, parts } = record;
+      if (value === undefined || !isSecret(key)) return [bytes];
+      const opened = orUndefined(() => (ciphertextOf(value) ? this.openedValue(value) : undefined));
+      if (opened === undefined) {
+        wants.push(key);
+        return [];
+      }
+      const { document: _, ...rest } = record;
+      return [seal({ ...rest, value: opened, pending: [[laterStamp(parts.metadata, parts.spec)]] }, formatOf(bytes))];
+    });
+    return {
+      ...offer,
+      records,
+      wants,
+      replies: offer.replies.flatMap((reply) => orUndefined(() => this.openedReply(reply)) ?? []),
+    };
   }
 
   private openedReply(reply: LoggedReply): LoggedReply {
@@ -123,12 +130,11 @@ export class WitnessSeal {
     return { ...reply, body: this.openedValue(body) };
   }
 
-  /** Who it is stays readable: the store goes by it. */
   private closedValue(text: string): string {
-    const { apiVersion, kind, metadata, ...content } = parseJson(text) as KubeObject;
-    const { name, namespace, uid, resourceVersion, ...more } = metadata;
-    const sealed = this.encrypt(stringifyJson({ ...content, metadata: more }));
-    return stringifyJson({ apiVersion, kind, metadata: { name, namespace, uid, resourceVersion }, sealed });
+    const object = parseJson(text) as KubeObject;
+    const { apiVersion: _version, kind: _kind, metadata, ...content } = object;
+    const { name: _name, namespace: _namespace, uid: _uid, resourceVersion: _revision, ...more } = metadata;
+    return sealedObject(object, this.encrypt(stringifyJson({ ...content, metadata: more })));
   }
 
   private openedValue(text: string): string {
@@ -159,8 +165,18 @@ export class WitnessSeal {
   }
 }
 
-function rewritten(bytes: Uint8Array, change: (message: Message) => Message): Uint8Array {
-  const [format, message] = unpack(bytes) as [number, Message];
-  const changed = change(message);
-  return changed === message ? bytes : pack([format, changed]);
+/** What cannot be read, checked or decrypted does not pass. */
+function orUndefined<T>(compute: () => T): T | undefined {
+  try {
+    return compute();
+  } catch {
+    return undefined;
+  }
 }
+
+const rewritten = (bytes: Uint8Array, change: (message: Message) => Message | undefined) =>
+  orUndefined(() => {
+    const [format, message] = unpack(bytes) as [number, Message];
+    const changed = change(message);
+    return changed && pack([format, changed]);
+  });

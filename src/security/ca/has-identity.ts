@@ -1,5 +1,6 @@
 /** Whether a machine has an identity. Apart from the rest, which needs a library for certificates. */
 import { access } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 export const SUMMARY_FILE = 'identity.json';
@@ -10,3 +11,9 @@ export const hasIdentity = (dataDir: string): Promise<boolean> =>
     () => true,
     () => false,
   );
+
+export const WITNESS_FILE = 'witness.json';
+
+/** Whether the data directory belongs to a cluster, as a full peer's or a witness's. */
+export const hasJoined = (dataDir: string): boolean =>
+  existsSync(join(dataDir, 'pki', SUMMARY_FILE)) || existsSync(join(dataDir, WITNESS_FILE));

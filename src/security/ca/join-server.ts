@@ -36,7 +36,9 @@ export interface JoinServerDeps {
   /** How long the certificate lives, in milliseconds. */
   readonly certificateLifeMs: number;
   /** Peer ids of members (alive or not forgotten) that have this node name. */
-  readonly holdersOf: (nodeName: string) => readonly { readonly peerId: string; readonly alive: boolean }[];
+  readonly holdersOf: (
+    nodeName: string,
+  ) => readonly { readonly peerId: string; readonly alive: boolean; readonly witness?: boolean }[];
   /** Why a build that knows these formats cannot work with the cluster; undefined when it can. */
   readonly unfit: (formats: VersionRange) => string | undefined;
   /** Where peers are found, this one first. */
@@ -61,7 +63,7 @@ const STATUS: Partial<Record<JoinErrorCode, number>> = {
 export async function handleJoin(deps: JoinServerDeps, body: Uint8Array, witness = false): Promise<JoinAnswer> {
   try {
     const request = parseJoinRequest(body, witness);
-    await check(deps, request);
+    await check(deps, request, witness);
     const reply = witness ? witnessReply(deps, request) : await fullReply(deps, request);
     deps.log.info(witness ? 'a witness joined' : 'a peer joined', {
       node: request.nodeName,
@@ -78,9 +80,20 @@ export async function handleJoin(deps: JoinServerDeps, body: Uint8Array, witness
 }
 
 /** Throws why the machine may not join. */
-async function check(deps: JoinServerDeps, request: JoinRequest): Promise<void> {
-  checkToken(await deps.tokens.get(request.tokenId), request.tokenSecret, deps.clock.nowMs());
-  const taken = deps.holdersOf(request.nodeName).find(({ peerId, alive }) => alive && peerId !== request.peerId);
+async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: boolean): Promise<void> {
+  const token = await deps.tokens.get(request.tokenId);
+  checkToken(token, request.tokenSecret, deps.clock.nowMs());
+  const holders = deps.holdersOf(request.nodeName);
+  if (token?.witness && !asWitness)
+    throw new JoinError(
+      'unknown-token',
+      'this token admits only a witness: add --witness, or create a token without it',
+    );
+  // It would take the place of that peer among the registered ones.
+  if (token?.witness && holders.some(({ witness }) => !witness)) {
+    throw new JoinError('name-in-use', `the name "${request.nodeName}" belongs to a full peer`);
+  }
+  const taken = holders.find(({ peerId, alive }) => alive && peerId !== request.peerId);
   if (taken) throw new JoinError('name-in-use', `the node name "${request.nodeName}" is in use by another live peer`);
   const unfit = deps.unfit(request.formats ?? FIRST_FORMATS);
   if (unfit !== undefined) throw new JoinError('bad-request', unfit);

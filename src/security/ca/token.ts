@@ -45,6 +45,8 @@ export interface TokenRecord {
   /** `sha256:` and hex. */
   readonly secretHash: string;
   readonly expiresMs: number;
+  /** It admits a witness and no full peer. */
+  readonly witness?: true;
 }
 
 /** Where the cluster keeps its tokens: Secrets in `kube-system`. Deleting one revokes the token. */
@@ -59,12 +61,22 @@ const ID_ALPHABET = 'abcdefghijklmnopqrstuvwxyz0123456789';
 /** Makes a token and stores its record. */
 export async function createToken(
   deps: { readonly clock: Clock; readonly random: Random; readonly store: TokenStore },
-  request: { readonly addresses: readonly string[]; readonly caHash: string; readonly ttlMs: number },
+  request: {
+    readonly addresses: readonly string[];
+    readonly caHash: string;
+    readonly ttlMs: number;
+    readonly witness?: boolean;
+  },
 ): Promise<string> {
   const id = Array.from({ length: 6 }, () => ID_ALPHABET[deps.random.int(ID_ALPHABET.length)]).join('');
   const secret = Buffer.from(deps.random.bytes(32)).toString('base64url');
   const expiresMs = deps.clock.nowMs() + request.ttlMs;
-  await deps.store.put({ id, secretHash: hashSecret(secret), expiresMs });
+  await deps.store.put({
+    id,
+    secretHash: hashSecret(secret),
+    expiresMs,
+    ...(request.witness ? { witness: true } : {}),
+  });
   return formatToken({ addresses: request.addresses, caHash: request.caHash, id, secret, expiresMs });
 }
 
@@ -129,6 +141,10 @@ export interface BootstrapTokenSecret {
   readonly data: Readonly<Record<string, string>>;
 }
 
+const PEER_USAGE = 'usage-bootstrap-authentication';
+/** In place of the other, so that earlier releases do not take such a token at all. */
+const WITNESS_USAGE = 'usage-skein-witness';
+
 export function tokenSecretName(id: string): string {
   return `bootstrap-token-${id}`;
 }
@@ -138,8 +154,8 @@ export function tokenToSecret(record: TokenRecord): BootstrapTokenSecret {
     'token-id': record.id,
     'token-secret': record.secretHash,
     expiration: rfc3339(record.expiresMs),
-    'usage-bootstrap-authentication': 'true',
-    description: 'Lets a machine join the cluster. The secret is kept as a hash.',
+    [record.witness ? WITNESS_USAGE : PEER_USAGE]: 'true',
+    description: `Lets a ${record.witness ? 'witness' : 'machine'} join the cluster. The secret is kept as a hash.`,
   };
   return {
     apiVersion: 'v1',
@@ -161,7 +177,8 @@ export function tokenFromSecret(secret: {
   const field = (key: string) => Buffer.from(secret.data?.[key] ?? '', 'base64').toString();
   const expiresMs = Date.parse(field('expiration'));
   const secretHash = field('token-secret');
-  if (field('usage-bootstrap-authentication') !== 'true' || !secretHash.startsWith('sha256:')) return undefined;
+  const witness = field(WITNESS_USAGE) === 'true';
+  if ((!witness && field(PEER_USAGE) !== 'true') || !secretHash.startsWith('sha256:')) return undefined;
   if (Number.isNaN(expiresMs)) return undefined;
-  return { id: field('token-id'), secretHash, expiresMs };
+  return { id: field('token-id'), secretHash, expiresMs, ...(witness ? { witness } : {}) };
 }

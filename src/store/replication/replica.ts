@@ -35,6 +35,7 @@ import { Requests } from './requests.js';
 import { openStore, type StoreDamage } from './repair.js';
 import { ReplicaStorage } from './storage.js';
 import type { View } from './view.js';
+import { WitnessOffers } from './witness-offers.js';
 
 export type { ReplicaMode };
 
@@ -83,6 +84,7 @@ export class Replica implements Service, ObjectStore {
   private readonly leading: Leader;
   private readonly requests: Requests;
   private readonly forwarded: ForwardedRequests;
+  private readonly witnessOffers = new WitnessOffers((peer) => this.deps.network.isWitness?.(peer) ?? false);
   private readonly listeners: ReplicaListener[] = [];
   private stopping: (() => void)[] = [];
   private stopped = true;
@@ -354,6 +356,8 @@ export class Replica implements Service, ObjectStore {
   }
 
   private tick(): void {
+    // The registry may have changed within a view.
+    this.witnessOffers.onView(this.view, this.registry);
     const calm = this.isCalm();
     const told = this.electionState.tick();
     this.electionState.term?.tick(told || !calm);
@@ -459,7 +463,9 @@ export class Replica implements Service, ObjectStore {
   }
 
   /** A sequencer is asked, a follower told; either asks the other for more. */
-  private onSync(from: string, message: SyncMessage): void {
+  private onSync(from: string, sent: SyncMessage): void {
+    const message = this.witnessOffers.screen(from, sent, this.view, this.registry);
+    if (!message) return;
     const { mode, following } = this.electionState;
     if (mode === 'leading') this.leading.onSync(from, message);
     else if (mode === 'following' && following === from) this.following.onSync(from, message);
@@ -473,6 +479,7 @@ export class Replica implements Service, ObjectStore {
   }
 
   private notifyView(): void {
+    this.witnessOffers.onView(this.view, this.registry);
     for (const listener of this.listeners) listener.onView?.(this.view);
   }
 

@@ -146,6 +146,25 @@ describe('joining a cluster', () => {
     assert.deepEqual(judged, { ok: true, nodeName: 'beta', addresses: ['10.0.0.2:7443'], formats, level: 1 });
   });
 
+  it('admits only a witness with a witness token, and not under the name of a full peer', async () => {
+    const request = { addresses: [address], caHash: certificateHash(founder.caCertPem), ttlMs: 60_000, witness: true };
+    const text = await createToken({ ...deps, store: tokens }, request);
+    await assert.rejects(join(systemClock, text, joiner), rejectsWith('unknown-token', /admits only a witness/));
+    assert.ok((await joinAsWitness(systemClock, text, joiner)).membership);
+    holders = [{ peerId: 'other', alive: false }];
+    try {
+      await assert.rejects(
+        joinAsWitness(systemClock, text, joiner),
+        rejectsWith('name-in-use', /belongs to a full peer/),
+      );
+    } finally {
+      holders = [];
+    }
+    // What earlier releases require of a token.
+    const { data } = tokenToSecret(tokens.records.get(parseToken(text, 0).id) ?? assert.fail());
+    assert.equal(data['usage-bootstrap-authentication'], undefined);
+  });
+
   it('gives a witness what it needs to vote, and no key', async () => {
     const reply = await joinAsWitness(systemClock, await token(), joiner);
     assert.deepEqual(Object.keys(reply).toSorted(), [
