@@ -99,9 +99,9 @@ export function createNodeNetworking(
       nodeName,
       clusterCidr: settings.clusterCidr,
       serviceCidr: settings.serviceCidr,
-      machinePorts: machinePorts(config),
+      machinePorts: [...machinePorts(config), config.proxyHealthPort],
       peerPort: config.p2pPort,
-      healthPort: 10_256,
+      healthPort: config.proxyHealthPort,
       ...(settings.listenHost === '0.0.0.0' ? {} : { healthHost: settings.listenHost }),
     },
   );
