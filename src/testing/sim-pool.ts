@@ -15,7 +15,7 @@ export class SimPool implements VolumePool {
   create(name: string, bytes: number, isDirectory = false): Promise<void> {
     return this.change(name, () => {
       if (this.volumes.has(name)) return;
-      if (bytes > this.freeBytes) throw new PoolError('ERR_POOL_FULL', `not enough room for ${bytes} bytes`);
+      if (bytes > this.freeBytes) throw new PoolError('ERR_POOL_FULL', `not enough free space for ${bytes} bytes`);
       this.volumes.set(name, bytes);
       if (isDirectory) this.directories.add(name);
     });

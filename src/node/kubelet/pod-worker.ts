@@ -169,7 +169,7 @@ export class PodWorker {
       return excused;
     } catch (error) {
       // The pod's other containers do not wait for that.
-      this.deps.log.debug('nobody can say yet why a container ended', { container: id, error: errorText(error) });
+      this.deps.log.debug('cannot tell yet whether a container was fenced', { container: id, error: errorText(error) });
       return false;
     }
   }

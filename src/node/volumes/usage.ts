@@ -106,7 +106,7 @@ export class VolumeUsage implements Service {
         // Of a device, drivers tell the size alone.
         if (volume.spec.volumeMode !== 'Block') await this.judge(claim, use);
       } catch (error) {
-        this.deps.log.warn('the use of a volume is not known', { claim: keyOf(claim), error: errorText(error) });
+        this.deps.log.warn('failed to measure volume usage', { claim: keyOf(claim), error: errorText(error) });
       }
     }
     for (const [key, { labels }] of this.shown) {
@@ -159,7 +159,7 @@ export class VolumeUsage implements Service {
 
   private frozenText({ isReadOnly }: VolumeUse): string | undefined {
     return isReadOnly
-      ? `the volume can only be read: see what the kernel says of its disk on node ${this.nodeName}`
+      ? `the volume is read-only: check the kernel log for disk errors on node ${this.nodeName}`
       : undefined;
   }
 }

@@ -72,7 +72,7 @@ const GROUP = 4711;
     return withDevice(this, directory, async (device) => {
       assert.equal((await mount({ volumeMode: 'Block', local: { path: device } })).path, device);
       await assert.rejects(mount({ volumeMode: 'Block', local: { path: directory } }), /is not a block device/);
-      await assert.rejects(mount({ volumeMode: 'Block', hostPath: { path: device } }), /is no block device/);
+      await assert.rejects(mount({ volumeMode: 'Block', hostPath: { path: device } }), /is not a block device/);
     });
   });
 

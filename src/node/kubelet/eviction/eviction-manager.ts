@@ -78,7 +78,7 @@ export class EvictionManager implements Service {
   start(): Promise<void> {
     const look = () => {
       this.running ??= this.check()
-        .catch((error: unknown) => this.deps.log.warn('node pressure not looked at', { error: errorText(error) }))
+        .catch((error: unknown) => this.deps.log.warn('failed to check node pressure', { error: errorText(error) }))
         .finally(() => (this.running = undefined));
     };
     this.cancel = this.deps.clock.interval(this.options.intervalMs ?? 10_000, look);
@@ -168,7 +168,7 @@ export class EvictionManager implements Service {
     if (!reading || !passed(threshold, { [threshold.signal]: reading })) return;
     const [first] = ranked(candidates, threshold);
     if (!first) {
-      this.deps.log.warn('the node runs short and no pod can be ended', { signal: threshold.signal });
+      this.deps.log.warn('eviction threshold met, but no pod can be evicted', { signal: threshold.signal });
       return;
     }
     this.victim = { uid: first.pod.metadata.uid ?? '', sinceMs: this.deps.clock.monotonicMs() };

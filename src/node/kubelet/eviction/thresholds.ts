@@ -75,7 +75,7 @@ function parseThreshold(text: string): Threshold {
     else share = Number(percent) / 100;
   }
   if (share !== undefined && (share <= 0 || share >= 1)) {
-    throw new ThresholdError(`the share in "${text}" must be between 0% and 100%`);
+    throw new ThresholdError(`the percentage in "${text}" must be between 0% and 100%`);
   }
   return { signal, share, amount };
 }

@@ -97,7 +97,7 @@ export class ClaimVolumes implements ClaimMounter {
     }
     if (bound.spec?.volumeMode === 'Block') {
       // Others are file systems by nature.
-      if (!bound.spec.local) throw new VolumeError(`volume ${bound.metadata.name} is no block device`);
+      if (!bound.spec.local) throw new VolumeError(`volume ${bound.metadata.name} is not a block device`);
       return { path: await this.deps.hostPath({ path: bound.spec.local.path, type: 'BlockDevice' }), readOnly };
     }
     const path = await this.pathOf(bound, directory);

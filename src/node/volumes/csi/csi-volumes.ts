@@ -224,7 +224,7 @@ export class CsiVolumes {
     const { driverName, volumeHandle: volumeId, specVolID } = note;
     const target = paths.target(uid, specVolID);
     const driver = drivers.find(driverName);
-    if (!driver) throw new Error(`the CSI driver ${driverName} is not there to take a volume back`);
+    if (!driver) throw new Error(`the CSI driver ${driverName} is not registered, so it cannot unpublish the volume`);
     await forgiving(callDriver(clock, driver.endpoint, METHODS.unpublish, { volumeId, targetPath: target }));
     // Drivers are to remove the place, and some do not. Never what is still mounted there.
     if ((await mountPoints()).includes(target)) throw new Error(`${target} is still mounted`);

@@ -65,7 +65,7 @@ export class DriverRegistry implements Service {
 
   async start(): Promise<void> {
     await makeDirectories(this.directory, 0o750).catch((error: unknown) =>
-      this.deps.log.warn('no CSI driver can register', { directory: this.directory, error: errorText(error) }),
+      this.deps.log.warn('cannot set up the CSI plugin registry', { directory: this.directory, error: errorText(error) }),
     );
     try {
       this.watcher = watch(this.directory, { persistent: false }, () => (this.isNews = true));
@@ -74,7 +74,7 @@ export class DriverRegistry implements Service {
         this.watcher = undefined;
       });
     } catch (error) {
-      this.deps.log.debug('CSI drivers are looked for again and again', { error: errorText(error) });
+      this.deps.log.debug('cannot watch for CSI drivers, polling instead', { error: errorText(error) });
     }
     this.cancel = this.deps.clock.interval(LOOK_MS, () => {
       // Most machines have none, and are told of the first.
@@ -83,7 +83,7 @@ export class DriverRegistry implements Service {
       this.isNews = false;
       this.lookedMs = now;
       this.looking ??= this.look()
-        .catch((error: unknown) => this.deps.log.warn('CSI drivers were not looked for', { error: errorText(error) }))
+        .catch((error: unknown) => this.deps.log.warn('failed to scan for CSI drivers', { error: errorText(error) }))
         .finally(() => (this.looking = undefined));
     });
   }
@@ -149,7 +149,7 @@ export class DriverRegistry implements Service {
       const endpoint = info.endpoint || path;
       try {
         if (!info.supportedVersions.some((version) => /^v?1\./.test(version))) {
-          throw new Error(`it speaks CSI ${info.supportedVersions.join(', ')}, and this node 1.x`);
+          throw new Error(`the driver supports CSI ${info.supportedVersions.join(', ')}, but this node needs 1.x`);
         }
         const driver = await this.describe(info.name, endpoint);
         await callDriver(clock, path, METHODS.notify, { pluginRegistered: true }, CALL_MS);

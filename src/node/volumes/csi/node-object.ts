@@ -68,7 +68,7 @@ async function labelNode(client: Client, { metadata }: Node, drivers: readonly C
   const clash = drivers.find((driver) =>
     Object.entries(driver.topology).some(([key, value]) => topology[key] !== value),
   );
-  if (clash) throw new Error(`two CSI drivers disagree about where this node is; one of them is ${clash.name}`);
+  if (clash) throw new Error(`CSI driver ${clash.name} reports a topology that conflicts with another driver's`);
   const ids = Object.fromEntries(drivers.map(({ name, nodeId }) => [name, nodeId]));
   const annotation = drivers.length > 0 ? JSON.stringify(ids) : undefined;
   const labels = Object.entries(topology).filter(([key, value]) => metadata.labels?.[key] !== value);

@@ -123,10 +123,10 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       const volume = volumes.get('', name);
       if (made.has(name) || (volume && isHere(volume)) || (await isHereByNow(name))) continue;
       await pool.remove(name);
-      log.info('removed an empty volume that nobody has', { volume: name });
+      log.info('removed an orphaned empty volume', { volume: name });
     }
     await pool.trim?.().catch((error: unknown) => {
-      log.warn('room that volumes do not need any more was not given back', { error: errorText(error) });
+      log.warn('failed to trim the volume pool', { error: errorText(error) });
     });
     return { requeueAfterMs: SWEEP_MS };
   }
@@ -155,7 +155,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       if (settings.copies > 0) await deps.needCopies();
       const source = await findSource(client, claim, volumes);
       if (source && settings.isDirectory)
-        throw new PoolError('ERR_POOL', 'a volume that is a plain directory begins empty: it has no dataSource');
+        throw new PoolError('ERR_POOL', 'a plain directory volume cannot have a dataSource');
       if (source) await deps.fill(name, requestOf(claim).value, source);
       else await pool.create(name, requestOf(claim).value, settings.isDirectory);
       await client.create<PersistentVolume>(

@@ -37,7 +37,7 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
       // Two copies of each record would be in one file of one disk, and cost every fsync twice.
       await run('mkfs.btrfs', '--quiet', '--force', '--metadata', 'single', '--label', LABEL, making);
       await renameForGood(making, file);
-      log.info('made a file for volumes', { file, megabytes: Math.floor(size / 2 ** 20) });
+      log.info('created the volume pool file', { file, megabytes: Math.floor(size / 2 ** 20) });
     }
     // One file on two loop devices would be two disks with one identity.
     const present = await run('losetup', '--associated', file, '--noheadings', '--output', 'NAME');
@@ -62,7 +62,7 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
   const found = await stat(device).catch((error: unknown) => {
     throw refuse(errorText(error), error);
   });
-  if (!found.isBlockDevice()) throw refuse('it is no disk or partition');
+  if (!found.isBlockDevice()) throw refuse('it is not a disk or partition');
   try {
     const content = new Set((await run('wipefs', '--noheadings', '--output', 'TYPE', device)).split(/\s+/));
     content.delete('');
@@ -70,7 +70,7 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
     if (other !== undefined) throw refuse(`it holds ${other}, which is left alone`);
     if (content.size === 0) {
       await run('mkfs.btrfs', '--quiet', '--label', LABEL, device);
-      log.info('made a file system for volumes', { device });
+      log.info('created a file system for volumes', { device });
     }
     await run('mount', ...btrfsArguments('noatime', device, mount));
   } catch (error) {

@@ -61,7 +61,7 @@ export class CopySender {
   giveUpWhoIsAway(): void {
     const { nodes, clock } = this.deps;
     for (const { target, abort } of this.sending) {
-      if (isAway(nodes.get('', target), GIVE_UP_MS, clock.nowMs())) abort.abort(new Error(`node ${target} is away`));
+      if (isAway(nodes.get('', target), GIVE_UP_MS, clock.nowMs())) abort.abort(new Error(`node ${target} is not ready`));
     }
   }
 
@@ -95,7 +95,7 @@ export class CopySender {
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
       } catch (error) {
         book.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
-        log.warn('a volume was not copied', { volume, to: target, error: errorText(error) });
+        log.warn('failed to replicate a volume', { volume, to: target, error: errorText(error) });
       } finally {
         this.sending.delete(sending);
       }
@@ -131,7 +131,7 @@ export class CopySender {
       return await send(sending.base);
     } catch (error) {
       if (!sending.base || signal.aborted || isNoRoom(error)) throw error;
-      log.info('sending all of a volume, a difference did not do', { volume, to: target, error: errorText(error) });
+      log.info('incremental send failed, sending the whole volume', { volume, to: target, error: errorText(error) });
       return send(undefined);
     }
   }

@@ -185,7 +185,7 @@ export class ReplicatedVolumes implements Receiver {
     const content = await snapshots.send(as, ONLY, undefined, NEVER);
     content.once('close', () => {
       snapshots.forget(as).catch((error: unknown) => {
-        this.deps.log.warn('what a clone was made from is still there', { name: as, error: errorText(error) });
+        this.deps.log.warn('failed to delete the temporary snapshot of a clone', { name: as, error: errorText(error) });
       });
     });
     return content;
@@ -228,7 +228,7 @@ export class ReplicatedVolumes implements Receiver {
   async loaded(volume: string): Promise<void> {
     if (!this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))) return;
     await this.leases.acquire(volume).catch((error: unknown) => {
-      this.deps.log.info('a loaded volume is left for its first pod to take', { volume, error: errorText(error) });
+      this.deps.log.info('lease of a loaded volume not acquired; its first pod will acquire it', { volume, error: errorText(error) });
     });
   }
 

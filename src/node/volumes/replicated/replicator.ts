@@ -142,7 +142,7 @@ export class Replicator implements Service {
         void this.sync(volume, term, state, leaving).finally(() => (state.busy = false));
       }
     } catch (error) {
-      this.deps.log.warn('copies of volumes were not looked after', { error: errorText(error) });
+      this.deps.log.warn('failed to reconcile volume replication', { error: errorText(error) });
     } finally {
       this.ticking = false;
     }
@@ -190,7 +190,7 @@ export class Replicator implements Service {
       delivery.noted = length;
     } catch (error) {
       delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
-      log.warn('the last copy of a volume was not sent', { volume: name, error: errorText(error) });
+      log.warn('failed to send the final copy of a volume', { volume: name, error: errorText(error) });
     }
   }
 
@@ -225,7 +225,7 @@ export class Replicator implements Service {
     try {
       await this.deps.onLag(volume, copied && mostBehindMs(copied, settingsOf(volume).syncMs, now));
     } catch (error) {
-      this.deps.log.debug('a claim does not say yet how old its copies are', { error: errorText(error) });
+      this.deps.log.debug('failed to update the replication lag of a claim', { error: errorText(error) });
     } finally {
       state.telling = false;
     }
@@ -291,7 +291,7 @@ export class Replicator implements Service {
       if (leaving && (reached.length > 0 || awaited.length === 0))
         await this.deps.leases.release(name, number, leaving.grants);
     } catch (error) {
-      log.warn('a volume was not copied', { volume: name, error: errorText(error) });
+      log.warn('failed to replicate a volume', { volume: name, error: errorText(error) });
     }
   }
 

@@ -145,7 +145,7 @@ export class Snapshots {
       await this.receiveInto(content);
       // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
       await writeBack(this.command, path);
-      if (!isWanted()) throw new Error(`nobody wants ${name} any more`);
+      if (!isWanted()) throw new Error(`${name} is no longer needed`);
       await renameForGood(path, `${path}${DONE}`);
     } catch (error) {
       if (await exists(path)) await this.delete(path);
@@ -183,7 +183,7 @@ export class Snapshots {
         own += chunk.length;
         this.bytesReceived += chunk.length;
         const isFull = own > SMALL_BYTES && this.bytesReceived > limit;
-        done(isFull ? new PoolError('ERR_POOL_FULL', 'there is no room for a copy on this machine') : null, chunk);
+        done(isFull ? new PoolError('ERR_POOL_FULL', 'not enough free space for a copy on this machine') : null, chunk);
       },
     });
   }

@@ -44,7 +44,7 @@ export const transferHandler =
   (request: IncomingMessage, response: ServerResponse): boolean => {
     if (!request.url?.startsWith(PATH)) return false;
     answer(receiver, request, response).catch((error: unknown) => {
-      log.warn('a copy of a volume did not arrive', { url: request.url, error: errorText(error) });
+      log.warn('volume transfer failed', { url: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();
       else
         response
@@ -125,7 +125,7 @@ export async function fetchFrom(request: NodeRequest, node: string, path: string
 const responseOf = (request: ClientRequest) =>
   new Promise<IncomingMessage>((resolve, reject) => {
     request.once('response', resolve);
-    request.once('timeout', () => request.destroy(new Error('no answer in time')));
+    request.once('timeout', () => request.destroy(new Error('request timed out')));
     request.once('error', reject);
   });
 

@@ -200,7 +200,7 @@ export class WriteLeases implements Service {
       this.turns
         .take(volume, () => this.takeBack(volume, term))
         .catch((error: unknown) => {
-          this.deps.log.warn('a volume was not taken back for a later term', { volume, error: errorText(error) });
+          this.deps.log.warn('failed to reacquire a volume lease for a later term', { volume, error: errorText(error) });
         });
   }
 
@@ -229,7 +229,7 @@ export class WriteLeases implements Service {
   /** For a volume whose writers can be told only since a driver brought it here. Throws {@link VolumeError} when the right to write was lost. */
   async guard(volume: string): Promise<void> {
     const held = this.held.get(volume);
-    if (!held || !this.isValid(held)) throw new VolumeError(`the right to write to volume ${volume} was lost`);
+    if (!held || !this.isValid(held)) throw new VolumeError(`the write lease of volume ${volume} was lost`);
     await this.deps.onRenewed(volume, STOP_MS - (this.deps.clock.monotonicMs() - (held.renewedMs ?? 0)));
   }
 
@@ -277,7 +277,7 @@ export class WriteLeases implements Service {
       return await this.deps.client.get<Lease>(LEASES, LEASE_NAMESPACE, leaseNameOf(volume));
     } catch (error) {
       if (isNotFound(error)) return undefined;
-      throw new VolumeError(`nobody can say who holds volume ${volume}: ${errorText(error)}`, { cause: error });
+      throw new VolumeError(`cannot read the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
     }
   }
 
@@ -311,7 +311,7 @@ export class WriteLeases implements Service {
           });
     } catch (error) {
       if (isConflict(error) || isAlreadyExists(error) || isNotFound(error)) return false;
-      throw new VolumeError(`volume ${volume} cannot be claimed: ${errorText(error)}`, { cause: error });
+      throw new VolumeError(`cannot acquire the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
     }
     const leftMs = STOP_MS - (clock.monotonicMs() - askedMs);
     // Told first: whoever writes from now on is known to be stopped.
@@ -339,12 +339,12 @@ export class WriteLeases implements Service {
       const lease = await this.read(volume);
       if (lease?.spec?.holderIdentity === this.node) held.lease = lease;
       else if (this.held.get(volume) === held) {
-        this.deps.log.warn('another node holds a volume now', { volume, holder: lease?.spec?.holderIdentity ?? '' });
+        this.deps.log.warn('another node took over a volume lease', { volume, holder: lease?.spec?.holderIdentity ?? '' });
         await this.lapse(volume, held);
         this.held.delete(volume);
       }
     } catch (error) {
-      this.deps.log.debug('a volume was not renewed', { volume, error: errorText(error) });
+      this.deps.log.debug('failed to renew a volume lease', { volume, error: errorText(error) });
     } finally {
       held.renewing = false;
     }
@@ -355,7 +355,7 @@ export class WriteLeases implements Service {
     try {
       await this.deps.stopWriters(volume);
     } catch (error) {
-      this.deps.log.error('what writes to a volume could not be stopped', { volume, error: errorText(error) });
+      this.deps.log.error('failed to fence the writers of a volume', { volume, error: errorText(error) });
     } finally {
       held.stopping = false;
     }

@@ -45,7 +45,7 @@ export async function findSource(
     if (isNotFound(error)) throw refuse(`the source ${kind} ${namespace}/${name} was not found`);
     throw error;
   }
-  throw refuse(`a volume cannot be made from a ${kind}: from a VolumeSnapshot or a PersistentVolumeClaim`);
+  throw refuse(`unsupported data source kind ${kind}: use a VolumeSnapshot or a PersistentVolumeClaim`);
 }
 
 async function fromSnapshot(client: Client, claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) {

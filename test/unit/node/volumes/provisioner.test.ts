@@ -159,7 +159,7 @@ describe('volumes of a machine', () => {
     const made = await make('data', '20Gi');
     assert.equal(made.status?.phase, 'Pending');
     assert.equal(made.metadata.annotations?.['volume.kubernetes.io/selected-node'], undefined);
-    assert.match((await said('ProvisioningFailed')).join(), /StorageClass "local": not enough room/);
+    assert.match((await said('ProvisioningFailed')).join(), /StorageClass "local": not enough free space/);
   });
 
   it('begin with what another volume has, when the claim says so and asks for enough', async () => {
