@@ -21,7 +21,7 @@ import { objectSource } from '../node/volumes/object-source.js';
 import { MachinePool } from '../node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
 import { transferHandler, type NodeRequest } from '../node/volumes/replicated/transfer.js';
-import { noteUse } from '../node/volumes/replicated/volume-users.js';
+import { recordUse } from '../node/volumes/replicated/volume-users.js';
 import { mountWriters } from '../node/volumes/replicated/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
@@ -128,7 +128,7 @@ export function createNodeVolumes(
       hostPath,
       exclusive: new ExclusiveVolumes(dataDir),
       acquire: async (volume, directory) => {
-        await noteUse(directory, volume);
+        await recordUse(directory, volume);
         await replicated.leases.acquire(volume);
       },
       endedAtMs: (volume) => replicated.endedAtMs(volume),

@@ -56,7 +56,7 @@ export const isFullyBound = (claim: DeepReadonly<PersistentVolumeClaim>): boolea
   Boolean(claim.spec?.volumeName) && annotationOf(claim, ANNOTATION.bindCompleted) !== undefined;
 
 /** Whether the volume is bound, or meant, for this very claim. */
-export function isMeantFor(
+export function isReservedFor(
   { spec }: DeepReadonly<PersistentVolume>,
   { metadata }: DeepReadonly<PersistentVolumeClaim>,
 ): boolean {
@@ -74,7 +74,7 @@ export function boundVolumeOf<V extends DeepReadonly<PersistentVolume>>(
   volumeNamed: (name: string) => V | undefined,
 ): V | undefined {
   const volume = isFullyBound(claim) ? volumeNamed(claim.spec?.volumeName ?? '') : undefined;
-  return volume && isMeantFor(volume, claim) ? volume : undefined;
+  return volume && isReservedFor(volume, claim) ? volume : undefined;
 }
 
 /** The claim that a volume of a pod stands for; undefined for other kinds of volumes. */

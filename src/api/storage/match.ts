@@ -7,7 +7,7 @@ import { storageClassOf } from '../quota/usage.js';
 import { labelMatcher } from '../selectors/label.js';
 import type { LabelMap } from '../selectors/node.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
-import { capacityOf, classOfVolume, fitsNode, isMeantFor, requestOf } from './claims.js';
+import { capacityOf, classOfVolume, fitsNode, isReservedFor, requestOf } from './claims.js';
 
 export interface MatchOptions {
   /** Only volumes that this node reaches; the scheduler asks so. */
@@ -39,7 +39,7 @@ export function findMatchingVolume(
     if (!hasModes(volume, wantedModes) || modeOf(spec?.volumeMode) !== modeOf(claim.spec?.volumeMode)) continue;
     if (capacityOf(volume).compare(size) < 0) continue;
     const reachable = node === undefined || fitsNode(volume, node);
-    if (isMeantFor(volume, claim)) return reachable ? volume : undefined;
+    if (isReservedFor(volume, claim)) return reachable ? volume : undefined;
     if (spec?.claimRef || !reachable || (delayed && !node)) continue;
     if (status?.phase !== undefined && status.phase !== 'Available') continue;
     if (classOfVolume(volume) !== wantedClass) continue;

@@ -10,7 +10,7 @@ import type { ImageManager } from '../images/image-manager.js';
 import type { Image, Runtime, Sandbox } from '../runtime/runtime.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
-import { VolumeAwaited, VolumeError } from '../volumes/payloads.js';
+import { VolumeBusyError, VolumeError } from '../volumes/payloads.js';
 import type { MountedVolume, PodFiles } from '../volumes/pod-volumes.js';
 import { containerConfig } from './container-config.js';
 import { ContainerConfigError } from './environment.js';
@@ -301,7 +301,7 @@ export class ContainerStarter {
   }
 }
 
-const isAwaited = (error: unknown) => error instanceof VolumeError && error.cause instanceof VolumeAwaited;
+const isAwaited = (error: unknown) => error instanceof VolumeError && error.cause instanceof VolumeBusyError;
 
 /** The work's result, or undefined as soon as the pod ends. */
 function unlessEnded<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {

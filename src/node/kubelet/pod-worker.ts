@@ -72,7 +72,7 @@ export class PodWorker {
   private readonly starter: ContainerStarter;
   private readonly killer: ContainerKiller;
   private readonly statuses: StatusWriter;
-  private readonly lastWords = new Map<string, string>();
+  private readonly terminationMessages = new Map<string, string>();
   /** Containers that the node itself ended, by id. */
   private readonly excused = new Map<string, boolean>();
 
@@ -121,7 +121,7 @@ export class PodWorker {
       if (changesPlan(pod, status)) this.deps.again(state.uid);
     }
     for (const action of plan.actions) await this.act(state, action);
-    for (const known of [this.lastWords, this.excused]) {
+    for (const known of [this.terminationMessages, this.excused]) {
       for (const id of known.keys()) {
         if (!observed.containers.some((one) => one.id === id) && known.size > 1_000) known.delete(id);
       }
@@ -176,7 +176,7 @@ export class PodWorker {
 
   /** A container's last words: its message file, or the end of its log when it failed without any. Read once. */
   private async messageOf(container: Container): Promise<string> {
-    const known = this.lastWords.get(container.id);
+    const known = this.terminationMessages.get(container.id);
     if (known !== undefined) return known;
     const path = container.annotations[NOTE.messagePath];
     let text = path === undefined ? '' : await this.deps.volumes.readEnd(path, MAX_MESSAGE_BYTES);
@@ -185,7 +185,7 @@ export class PodWorker {
       text = await this.logEnd(container.id);
     }
     const message = text || container.message;
-    this.lastWords.set(container.id, message);
+    this.terminationMessages.set(container.id, message);
     return message;
   }
 
@@ -262,7 +262,7 @@ export class PodWorker {
       case 'remove-sandbox':
         return runtime.removeSandbox(action.id);
       case 'remove-container':
-        this.lastWords.delete(action.id);
+        this.terminationMessages.delete(action.id);
         this.excused.delete(action.id);
         return runtime.removeContainer(action.id);
       case 'note-backoff': {

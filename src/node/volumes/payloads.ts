@@ -19,7 +19,7 @@ export class VolumeError extends Error {
 }
 
 /** The volume is still with another machine: it was waited for already, and the next try waits again. */
-export class VolumeAwaited extends VolumeError {}
+export class VolumeBusyError extends VolumeError {}
 
 export interface PayloadContext {
   readonly pod: Pod;

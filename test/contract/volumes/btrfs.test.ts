@@ -17,7 +17,7 @@ import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';
 import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import { Guard } from '../../../src/node/volumes/replicated/guard.js';
+import { VolumeGuard } from '../../../src/node/volumes/replicated/guard.js';
 import { mountWriters, poolWriters } from '../../../src/node/volumes/replicated/writers.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 
@@ -425,7 +425,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const place = join(directory, 'csi-volume');
     await mkdir(place);
     execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', place]);
-    const guard = new Guard(
+    const guard = new VolumeGuard(
       {
         command: systemCommand,
         monotonicMs: () => systemClock.monotonicMs(),
@@ -479,7 +479,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const { directory, pool } = await machine();
     await pool.create('data', 50 * MIB);
     await pool.create('other', 50 * MIB);
-    const guard = new Guard(
+    const guard = new VolumeGuard(
       {
         command: systemCommand,
         monotonicMs: () => systemClock.monotonicMs(),

@@ -21,13 +21,13 @@ import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
-import { VolumeAwaited } from '../../../src/node/volumes/payloads.js';
+import { VolumeBusyError } from '../../../src/node/volumes/payloads.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../../../src/node/volumes/replicated/replicated-volumes.js';
 import type { SnapshotNumber } from '../../../src/node/volumes/replicated/snapshot-number.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { transferHandler, type NodeRequest } from '../../../src/node/volumes/replicated/transfer.js';
-import { noteUse } from '../../../src/node/volumes/replicated/volume-users.js';
+import { recordUse } from '../../../src/node/volumes/replicated/volume-users.js';
 import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
@@ -236,7 +236,7 @@ export class Machine {
   async startPod(): Promise<void> {
     const directory = join(this.root, 'pods/pod/volumes/kubernetes.io~claim/data');
     await mkdir(directory, { recursive: true });
-    await noteUse(directory, 'data');
+    await recordUse(directory, 'data');
     let asked: ReplicatedVolumes | undefined;
     let answer: Promise<void> | undefined;
     await this.site.until(`a pod on ${this.name} has the volume`, () => {
@@ -244,7 +244,7 @@ export class Machine {
       asked = this.volumes;
       const acquired = asked.leases.acquire('data');
       const settle = (error?: unknown) => {
-        if (error instanceof VolumeAwaited) asked = undefined;
+        if (error instanceof VolumeBusyError) asked = undefined;
         else answer = acquired;
       };
       acquired.then(settle, settle);

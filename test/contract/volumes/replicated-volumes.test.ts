@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { EVENTS, LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
-import { homesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
+import { nodesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
 import {
   CONTENT_FINALIZER,
   VOLUMESNAPSHOTCONTENTS,
@@ -308,7 +308,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       (x, y) => Number(y.status?.readyToUse) - Number(x.status?.readyToUse),
     );
     assert.ok(found);
-    assert.deepEqual([found.status?.snapshotHandle, homesOfSnapshot(found).sort()], ['retained', ['a', 'b']]);
+    assert.deepEqual([found.status?.snapshotHandle, nodesOfSnapshot(found).sort()], ['retained', ['a', 'b']]);
     for (const { status } of others) assert.match(status?.error?.message ?? '', /no running node has the snapshot/);
     await b.volumes.fill('restored', 10 * MIB, { snapshot: 'retained', homes: ['a', 'b'] });
     assert.equal(await b.read('restored'), 'rows');

@@ -18,7 +18,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
 import { isPodTerminated } from '../pod-state.js';
-import { isForsaken, isUnmounting, planAttachments } from './plan.js';
+import { isLeaseAbandoned, isUnmounting, planAttachments } from './plan.js';
 
 /** A node that lost the right to write is waited for; its Lease is read, for it changes every two seconds. */
 const LOOK_MS = 1_000;
@@ -90,7 +90,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
       volume &&
       holder &&
       !nodes.has(holder) &&
-      isForsaken(lease, volume, machines.get('', holder), idleMs)
+      isLeaseAbandoned(lease, volume, machines.get('', holder), idleMs)
     ) {
       // By way of the Lease: without a majority, or beside a renewal, this is refused.
       await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });

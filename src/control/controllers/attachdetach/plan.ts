@@ -29,7 +29,12 @@ export const UNMOUNT_WAIT_MS = 360_000;
  * Whether the right to write is to be taken from a holder without pods, whose Lease has not changed for `idleMs`. Who writes to a device is
  * stopped by nobody: only the deletion of its Node says that the machine is off.
  */
-export function isForsaken(lease: Lease, volume: PersistentVolume, holder: Node | undefined, idleMs: number): boolean {
+export function isLeaseAbandoned(
+  lease: Lease,
+  volume: PersistentVolume,
+  holder: Node | undefined,
+  idleMs: number,
+): boolean {
   if (!holder) return idleMs >= (lease.spec?.leaseDurationSeconds ?? Infinity) * 1_000;
   return volume.spec?.volumeMode !== 'Block' && idleMs >= UNMOUNT_WAIT_MS;
 }

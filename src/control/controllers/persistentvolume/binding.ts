@@ -1,7 +1,7 @@
 /** The writes that make, complete and undo a binding. Each does nothing where there is nothing left to do. */
 import { isDeepStrictEqual } from 'node:util';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
-import { ANNOTATION, annotationOf, grantedOf, isMeantFor } from '../../../api/storage/claims.js';
+import { ANNOTATION, annotationOf, grantedOf, isReservedFor } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 
@@ -13,7 +13,7 @@ export async function bindVolume(
 ): Promise<PersistentVolume> {
   let bound = volume;
   const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
-  if (!isMeantFor(volume, claim) || !volume.spec?.claimRef?.uid) {
+  if (!isReservedFor(volume, claim) || !volume.spec?.claimRef?.uid) {
     const chosen = volume.spec?.claimRef === undefined;
     const annotations = {
       ...volume.metadata.annotations,

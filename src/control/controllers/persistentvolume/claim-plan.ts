@@ -19,7 +19,7 @@ import {
   capacityOf,
   classOfVolume,
   isFullyBound,
-  isMeantFor,
+  isReservedFor,
   requestOf,
   SKEIN_DRIVER,
   waitsForConsumer,
@@ -29,7 +29,7 @@ import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { EventType } from '../../../client/event-recorder.js';
 
-export interface Said {
+export interface ClaimEvent {
   readonly type: EventType;
   readonly reason: string;
   readonly message: string;
@@ -37,11 +37,11 @@ export interface Said {
 
 export type ClaimStep =
   | { readonly type: 'bind'; readonly volume: PersistentVolume }
-  | { readonly type: 'lost'; readonly said: Said }
-  | { readonly type: 'wait'; readonly said?: Said }
+  | { readonly type: 'lost'; readonly said: ClaimEvent }
+  | { readonly type: 'wait'; readonly said?: ClaimEvent }
   | { readonly type: 'classify'; readonly className: string }
   | { readonly type: 'select'; readonly node: string }
-  | { readonly type: 'provision'; readonly provisioner: string; readonly said: Said };
+  | { readonly type: 'provision'; readonly provisioner: string; readonly said: ClaimEvent };
 
 export interface ClaimView {
   volumes(): readonly PersistentVolume[];
@@ -55,8 +55,8 @@ export interface ClaimView {
   anyNode(storageClass: StorageClass): string | undefined;
 }
 
-const warning = (reason: string, message: string): Said => ({ type: 'Warning', reason, message });
-const normal = (reason: string, message: string): Said => ({ type: 'Normal', reason, message });
+const warning = (reason: string, message: string): ClaimEvent => ({ type: 'Warning', reason, message });
+const normal = (reason: string, message: string): ClaimEvent => ({ type: 'Normal', reason, message });
 
 export function planClaim(claim: PersistentVolumeClaim, view: ClaimView): ClaimStep {
   const named = claim.spec?.volumeName ?? '';
@@ -74,7 +74,7 @@ function planBound(claim: PersistentVolumeClaim, named: string, view: ClaimView)
     const text = 'Bound claim has lost its PersistentVolume. Data on the volume is lost!';
     return { type: 'lost', said: warning('ClaimLost', text) };
   }
-  if (!volume.spec?.claimRef || isMeantFor(volume, claim)) return { type: 'bind', volume };
+  if (!volume.spec?.claimRef || isReservedFor(volume, claim)) return { type: 'bind', volume };
   const text = 'Two claims are bound to the same volume, this one is bound incorrectly';
   return { type: 'lost', said: warning('ClaimMisbound', text) };
 }
@@ -82,7 +82,7 @@ function planBound(claim: PersistentVolumeClaim, named: string, view: ClaimView)
 function planNamed(claim: PersistentVolumeClaim, named: string, view: ClaimView): ClaimStep {
   const volume = view.volume(named);
   if (!volume) return { type: 'wait' };
-  if (isMeantFor(volume, claim)) return { type: 'bind', volume };
+  if (isReservedFor(volume, claim)) return { type: 'bind', volume };
   if (volume.spec?.claimRef) {
     const text = `volume "${named}" already bound to a different claim.`;
     return { type: 'wait', said: warning('FailedBinding', text) };

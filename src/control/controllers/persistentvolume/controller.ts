@@ -25,7 +25,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
 import { bindClaim, bindVolume, setPhase, unbind } from './binding.js';
-import { planClaim, type ClaimStep, type ClaimView, type Said } from './claim-plan.js';
+import { planClaim, type ClaimStep, type ClaimView, type ClaimEvent } from './claim-plan.js';
 import { STORAGE_CLASSES } from './classes.js';
 import { planVolume } from './volume-plan.js';
 import { isReady } from '../../../api/readiness.js';
@@ -135,7 +135,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
     said.delete(key);
   }
 
-  function tell(claim: PersistentVolumeClaim, { type, reason, message }: Said): void {
+  function tell(claim: PersistentVolumeClaim, { type, reason, message }: ClaimEvent): void {
     const key = keyOf(claim);
     const before = said.get(key);
     const now = clock.monotonicMs();
@@ -204,7 +204,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
     if (!volume) return;
     const { claimRef } = volume.spec ?? {};
     const claim = claimRef && claims.get(claimRef.namespace ?? '', claimRef.name ?? '');
-    const step = planVolume(volume, claim, isHomeless(volume));
+    const step = planVolume(volume, claim, hasLostAllNodes(volume));
     switch (step.type) {
       case 'none':
         return;
@@ -257,7 +257,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   }
 
   /** Whether all nodes that had the volume were taken out of the cluster. */
-  function isHomeless(volume: PersistentVolume): boolean {
+  function hasLostAllNodes(volume: PersistentVolume): boolean {
     const homes = homesOf(volume);
     return homes.length > 0 && homes.every((home) => !nodes.get('', home));
   }

@@ -23,22 +23,22 @@ export type VolumeStep =
   /** The volume and what it stands for have gone: nobody is left who would delete it. */
   | { readonly type: 'forget' };
 
-/** @param homeless the only node that has the volume is no longer part of the cluster. */
+/** @param isOrphaned the only node that has the volume is no longer part of the cluster. */
 export function planVolume(
   volume: PersistentVolume,
   claim: PersistentVolumeClaim | undefined,
-  homeless = false,
+  isOrphaned = false,
 ): VolumeStep {
   const { claimRef } = volume.spec ?? {};
   const { deletionTimestamp, finalizers = [] } = volume.metadata;
-  if (homeless && deletionTimestamp && finalizers.includes(DATA_FINALIZER)) return { type: 'forget' };
+  if (isOrphaned && deletionTimestamp && finalizers.includes(DATA_FINALIZER)) return { type: 'forget' };
   if (!claimRef) return phase(volume, 'Available');
   if (!claimRef.uid) return claim ? { type: 'ask-claim' } : phase(volume, 'Available');
-  if (!claim || claim.metadata.uid !== claimRef.uid) return released(volume, homeless);
+  if (!claim || claim.metadata.uid !== claimRef.uid) return released(volume, isOrphaned);
   if (claim.spec?.volumeName === volume.metadata.name) return phase(volume, 'Bound');
   if (!claim.spec?.volumeName) return { type: 'ask-claim' };
   const made = annotationOf(volume, ANNOTATION.provisionedBy) !== undefined;
-  return made && policyOf(volume) === 'Delete' ? released(volume, homeless) : { type: 'unbind' };
+  return made && policyOf(volume) === 'Delete' ? released(volume, isOrphaned) : { type: 'unbind' };
 }
 
 const policyOf = ({ spec }: PersistentVolume) => spec?.persistentVolumeReclaimPolicy ?? 'Retain';
@@ -47,7 +47,7 @@ function phase(volume: PersistentVolume, wanted: VolumePhase): VolumeStep {
   return volume.status?.phase === wanted ? { type: 'none' } : { type: 'phase', phase: wanted };
 }
 
-function released(volume: PersistentVolume, homeless: boolean): VolumeStep {
+function released(volume: PersistentVolume, isOrphaned: boolean): VolumeStep {
   const now = volume.status?.phase;
   if (now !== 'Released' && now !== 'Failed') return { type: 'phase', phase: 'Released' };
   if (now === 'Failed') return { type: 'none' };
@@ -56,7 +56,7 @@ function released(volume: PersistentVolume, homeless: boolean): VolumeStep {
   if (policy === 'Delete') {
     // Whoever made it deletes it, and the object.
     const maker = annotationOf(volume, ANNOTATION.provisionedBy);
-    if (maker === SKEIN_DRIVER && homeless) return { type: 'forget' };
+    if (maker === SKEIN_DRIVER && isOrphaned) return { type: 'forget' };
     if (maker !== undefined || volume.spec?.csi) return { type: 'none' };
     const message = 'Error getting deleter volume plugin for volume: no deletable volume plugin matched';
     return { type: 'phase', phase: 'Failed', reason: 'VolumeFailedDelete', message };

@@ -13,7 +13,7 @@ import {
   foreignClaimText,
   homesOf,
   isFullyBound,
-  isMeantFor,
+  isReservedFor,
   requestOf,
   SKEIN_DRIVER,
   waitsForConsumer,
@@ -31,11 +31,11 @@ export interface PodClaims {
 }
 
 /** Why the pod can go nowhere now, in upstream's words. */
-export interface Barred {
+export interface Unschedulable {
   readonly barred: string;
 }
 
-export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Barred | undefined {
+export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Unschedulable | undefined {
   const { namespace = '' } = pod.metadata;
   const bound: PersistentVolume[] = [];
   const open: PersistentVolumeClaim[] = [];
@@ -57,7 +57,7 @@ export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Barred 
     if (isFullyBound(claim)) {
       const present = view.volumes.get('', claim.spec?.volumeName ?? '');
       if (!present) return { barred: `persistentvolume "${claim.spec?.volumeName}" not found` };
-      if (present.spec?.claimRef && !isMeantFor(present, claim)) {
+      if (present.spec?.claimRef && !isReservedFor(present, claim)) {
         return { barred: `persistentvolume "${present.metadata.name}" is bound to another claim` };
       }
       bound.push(present);
@@ -69,7 +69,7 @@ export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Barred 
 }
 
 /** What a node has for the open claims: volumes that are there, and claims for which some are to be made. */
-export interface Offer {
+export interface VolumeOffer {
   readonly matched: readonly { readonly claim: PersistentVolumeClaim; readonly volume: PersistentVolume }[];
   readonly toMake: readonly PersistentVolumeClaim[];
 }
@@ -83,7 +83,7 @@ export function offerOf(
   node: SelectableNode,
   view: VolumeLister,
   isAlive: (node: string) => boolean,
-): Offer | 'volume' | 'room' {
+): VolumeOffer | 'volume' | 'room' {
   const matched: { claim: PersistentVolumeClaim; volume: PersistentVolume }[] = [];
   const toMake: PersistentVolumeClaim[] = [];
   const taken = new Set(view.taken);

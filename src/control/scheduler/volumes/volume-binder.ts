@@ -8,10 +8,10 @@ import type { Clock } from '../../../base/clock.js';
 import { isConflict } from '../../../api/errors.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import type { SelectableNode } from '../../../api/selectors/node.js';
-import { ANNOTATION, annotationOf, fitsNode, isFullyBound, isMeantFor } from '../../../api/storage/claims.js';
+import { ANNOTATION, annotationOf, fitsNode, isFullyBound, isReservedFor } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
-import { offerOf, readPodClaims, type Offer } from './pod-claims.js';
+import { offerOf, readPodClaims, type VolumeOffer } from './pod-claims.js';
 import type { VolumeView } from './volume-view.js';
 
 /** A pod's volumes on the way. */
@@ -50,10 +50,10 @@ export class VolumeBinder {
   }
 
   /** Resolves with the revisions, by uid, in which claims have their node. */
-  private async write({ matched, toMake }: Offer, node: string): Promise<Map<string, bigint>> {
+  private async write({ matched, toMake }: VolumeOffer, node: string): Promise<Map<string, bigint>> {
     const { client } = this.deps;
     for (const { claim, volume } of matched) {
-      if (isMeantFor(volume, claim) && volume.spec?.claimRef?.uid) continue;
+      if (isReservedFor(volume, claim) && volume.spec?.claimRef?.uid) continue;
       const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
       const chosen = volume.spec?.claimRef === undefined ? { [ANNOTATION.boundByController]: 'yes' } : {};
       await client.update<PersistentVolume>(PERSISTENTVOLUMES, {

@@ -20,7 +20,7 @@ import {
   COPIES,
   foreignClaimText,
   isFullyBound,
-  isMeantFor,
+  isReservedFor,
   SKEIN_DRIVER,
 } from '../../../api/storage/claims.js';
 import type {
@@ -133,7 +133,7 @@ export class ClaimVolumes implements ClaimMounter {
     if (!isFullyBound(claim)) throw refuse('PVC is not bound');
     const bound = await this.find<PersistentVolume>(PERSISTENTVOLUMES, '', claim.spec?.volumeName ?? '');
     if (!bound) throw refuse(`failed to fetch PV ${claim.spec?.volumeName} from API server: not found`);
-    if (!isMeantFor(bound, claim)) throw refuse(`PV ${claim.spec?.volumeName} is bound to another claim`);
+    if (!isReservedFor(bound, claim)) throw refuse(`PV ${claim.spec?.volumeName} is bound to another claim`);
     return { claim, bound };
   }
 

@@ -3,8 +3,8 @@
  * directory, so it outlives the agent and goes with the pod's volumes.
  */
 import { KeyedMutex } from '../keyed-mutex.js';
-import { VolumeAwaited } from '../payloads.js';
-import { noteUse, volumeUsers } from '../replicated/volume-users.js';
+import { VolumeBusyError } from '../payloads.js';
+import { recordUse, volumeUsers } from '../replicated/volume-users.js';
 
 const FILE = 'exclusive';
 
@@ -14,7 +14,7 @@ export class ExclusiveVolumes {
   constructor(private readonly dataDir: string) {}
 
   /**
-   * Idempotent. Throws {@link VolumeAwaited} while another pod has the volume.
+   * Idempotent. Throws {@link VolumeBusyError} while another pod has the volume.
    * @param directory of the pod's volume.
    */
   take(volume: string, podUid: string, directory: string): Promise<void> {
@@ -22,9 +22,9 @@ export class ExclusiveVolumes {
       const users = (await volumeUsers(this.dataDir, FILE)).get(volume) ?? [];
       if (users.includes(podUid)) return;
       if (users.length > 0) {
-        throw new VolumeAwaited('volume uses the ReadWriteOncePod access mode and is already in use by another pod');
+        throw new VolumeBusyError('volume uses the ReadWriteOncePod access mode and is already in use by another pod');
       }
-      await noteUse(directory, volume, FILE);
+      await recordUse(directory, volume, FILE);
     });
   }
 }

@@ -43,7 +43,7 @@ import {
 } from './csi-requests.js';
 import type { CsiDriver, DriverRegistry } from './driver-registry.js';
 import { statusWhenExpanded } from './expansion.js';
-import { tellInUse } from './node-object.js';
+import { reportInUse } from './node-object.js';
 
 export interface CsiVolumesDeps {
   readonly client: Client;
@@ -147,7 +147,7 @@ export class CsiVolumes {
     if (isExclusive(volume)) await this.deps.leases.acquire(volume.name);
     return this.turns.take(volume.handle, async () => {
       const attached = volume.persistent && needsAttachment(volume.persistent, declared);
-      if (attached && !isExclusive(volume)) await this.tellInUse(volume.driver, volume.handle, true);
+      if (attached && !isExclusive(volume)) await this.reportInUse(volume.driver, volume.handle, true);
       const publishContext = attached ? await this.attachment(volume) : {};
       const published = driver
         ? await this.publishNow(pod, volume, { driver, declared, publishContext, readOnly, directory })
@@ -244,13 +244,13 @@ export class CsiVolumes {
       await rmdir(staging).catch(() => undefined);
       await rmdir(dirname(staging)).catch(() => undefined);
     }
-    await this.tellInUse(driverName, volumeId, false);
+    await this.reportInUse(driverName, volumeId, false);
     await this.deps.leases.release(specVolID);
   }
 
-  private tellInUse(driver: string, handle: string, isInUse: boolean): Promise<void> {
+  private reportInUse(driver: string, handle: string, isInUse: boolean): Promise<void> {
     return this.telling.take(this.node, () =>
-      tellInUse(this.deps.client, this.node, inUseName(driver, handle), isInUse),
+      reportInUse(this.deps.client, this.node, inUseName(driver, handle), isInUse),
     );
   }
 

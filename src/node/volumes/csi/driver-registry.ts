@@ -65,7 +65,10 @@ export class DriverRegistry implements Service {
 
   async start(): Promise<void> {
     await makeDirectories(this.directory, 0o750).catch((error: unknown) =>
-      this.deps.log.warn('cannot set up the CSI plugin registry', { directory: this.directory, error: errorText(error) }),
+      this.deps.log.warn('cannot set up the CSI plugin registry', {
+        directory: this.directory,
+        error: errorText(error),
+      }),
     );
     try {
       this.watcher = watch(this.directory, { persistent: false }, () => (this.isNews = true));

@@ -56,7 +56,7 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
 }
 
 /** An attached volume is not detached from a node that says so. Calls must not overlap. */
-export async function tellInUse(client: Client, nodeName: string, volume: string, isInUse: boolean): Promise<void> {
+export async function reportInUse(client: Client, nodeName: string, volume: string, isInUse: boolean): Promise<void> {
   const before = (await client.get<Node>(NODES, '', nodeName)).status?.volumesInUse ?? [];
   if (before.includes(volume) === isInUse) return;
   const volumesInUse = isInUse ? [...before, volume].toSorted() : before.filter((one) => one !== volume);

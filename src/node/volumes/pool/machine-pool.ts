@@ -178,7 +178,10 @@ export class MachinePool implements VolumePool {
     const { device } = this.options;
     if (device === undefined || (await isMountPoint(this.mount))) return false;
     if (!(await exists(this.file)) && !(await exists(this.subvolumes))) return true;
-    this.deps.log.warn('ignoring volumeDevice: the volume pool already exists elsewhere', { device, directory: this.mount });
+    this.deps.log.warn('ignoring volumeDevice: the volume pool already exists elsewhere', {
+      device,
+      directory: this.mount,
+    });
     return false;
   }
 

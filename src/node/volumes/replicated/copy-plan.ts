@@ -45,7 +45,7 @@ export function planCopies(
   const others = homes.filter((home) => home !== self && byName.has(home));
   const living = others.filter((home) => isReady(byName.get(home)));
   const givenUp = others.filter(
-    (home) => refusals.lasting.includes(home) || isAway(byName.get(home), REPLACE_MS, nowMs),
+    (home) => refusals.lasting.includes(home) || isNotReadyFor(byName.get(home), REPLACE_MS, nowMs),
   );
   const kept = others.filter((home) => !givenUp.includes(home));
   const free = nodes
@@ -68,7 +68,7 @@ export const lastCopiesAfter = (plan: CopyPlan, reached: readonly string[]): str
   copiesAfter(plan, [...reached, ...plan.givenUp.filter((home) => plan.targets.includes(home))]);
 
 /** Whether a machine has not been ready for so long, in milliseconds. */
-export const isAway = (node: Node | undefined, ms: number, nowMs: number): boolean =>
+export const isNotReadyFor = (node: Node | undefined, ms: number, nowMs: number): boolean =>
   !isReady(node) && awayMs(node, nowMs) >= ms;
 
 function awayMs(node: Node | undefined, nowMs: number): number {

@@ -4,8 +4,8 @@ import { deferred } from '../../../base/deferred.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
-import type { CopyBook } from './copy-book.js';
-import { isAway } from './copy-plan.js';
+import type { CopyTracker } from './copy-tracker.js';
+import { isNotReadyFor } from './copy-plan.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { Snapshots } from './snapshots.js';
 import { isNoRoom, listAt, sendTo, type NodeRequest } from './transfer.js';
@@ -61,14 +61,15 @@ export class CopySender {
   giveUpWhoIsAway(): void {
     const { nodes, clock } = this.deps;
     for (const { target, abort } of this.sending) {
-      if (isAway(nodes.get('', target), GIVE_UP_MS, clock.nowMs())) abort.abort(new Error(`node ${target} is not ready`));
+      if (isNotReadyFor(nodes.get('', target), GIVE_UP_MS, clock.nowMs()))
+        abort.abort(new Error(`node ${target} is not ready`));
     }
   }
 
   /** Those of the machines that can take a snapshot of the volume now. */
-  free(volume: string, targets: readonly string[], book: CopyBook): string[] {
+  free(volume: string, targets: readonly string[], tracker: CopyTracker): string[] {
     const busy = this.of(volume).map(({ target }) => target);
-    return targets.filter((target) => !busy.includes(target) && !book.rests(target, this.deps.clock.monotonicMs()));
+    return targets.filter((target) => !busy.includes(target) && !tracker.rests(target, this.deps.clock.monotonicMs()));
   }
 
   /** Snapshots of the volume that are being read. */
@@ -76,11 +77,11 @@ export class CopySender {
     return this.of(volume).flatMap(({ number, base }) => (base ? [number, base] : [number]));
   }
 
-  /** Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the book, also a later one. */
+  /** Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the tracker, also a later one. */
   async send(
     { volume, number, isNew, isCopy = false, isAnyWaiting, onArrived }: Shipment,
     targets: readonly string[],
-    book: CopyBook,
+    tracker: CopyTracker,
   ): Promise<{ readonly reached: readonly string[]; readonly bytes: number }> {
     const { clock, log } = this.deps;
     const sent = new Map<string, number>();
@@ -90,11 +91,11 @@ export class CopySender {
       this.sending.add(sending);
       try {
         sent.set(target, await this.sendOne(sending, isNew, isCopy));
-        book.arrived(target, number, clock.monotonicMs());
+        tracker.arrived(target, number, clock.monotonicMs());
         onArrived?.();
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
       } catch (error) {
-        book.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
+        tracker.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
         log.warn('failed to replicate a volume', { volume, to: target, error: errorText(error) });
       } finally {
         this.sending.delete(sending);

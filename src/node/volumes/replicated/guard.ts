@@ -25,7 +25,7 @@ const guardArguments = (...words: readonly string[]): string[] => [
   ...words,
 ];
 
-export class Guard {
+export class VolumeGuard {
   private readonly directory: string;
   /** Taking, renewing and giving back may overlap, and have one file. */
   private readonly turns = new KeyedMutex();

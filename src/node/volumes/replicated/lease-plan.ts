@@ -61,7 +61,7 @@ export type Claimed =
 const wait = (why: string, forMs?: number): Claimed => ({ type: 'wait', why, forMs });
 
 /** @param idleMs how long ago the newest version of the Lease was first seen here. */
-export function planTaking(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
+export function planAcquisition(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
   const newest = newestOf(local.snapshots);
   const take = (least: SnapshotNumber | undefined, last: string): Claimed =>
     local.isShared ? { type: 'take', from: undefined } : takeCopy(newest, least, last);

@@ -16,7 +16,7 @@ import { Informer, type Lister } from '../../../client/informer.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
-import { Guard } from './guard.js';
+import { VolumeGuard } from './guard.js';
 import { durationText, shownSeconds } from './lag.js';
 import { LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
 import { lostVolumes } from './lost-volumes.js';
@@ -61,7 +61,7 @@ export class ReplicatedVolumes implements Receiver {
   readonly services: readonly Service[];
   readonly leases: WriteLeases;
   private readonly informer: Informer<Lease>;
-  private readonly guard: Guard;
+  private readonly guard: VolumeGuard;
   private opened: Promise<Snapshots> | undefined;
   private archives = 0;
 
@@ -82,7 +82,7 @@ export class ReplicatedVolumes implements Receiver {
       const path = isShared(volume) ? undefined : await pool.find(volume);
       return path?.startsWith(pool.mount) ? path : undefined;
     };
-    this.guard = new Guard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
+    this.guard = new VolumeGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
     this.leases = new WriteLeases(
       {
         ...deps,
@@ -139,7 +139,7 @@ export class ReplicatedVolumes implements Receiver {
     this.services = [this.leases, replicator, lost, this.informer, classes];
   }
 
-  /** See {@link Guard.endedAtMs}. */
+  /** See {@link VolumeGuard.endedAtMs}. */
   endedAtMs(volume: string): Promise<number> {
     return this.guard.endedAtMs(volume);
   }
@@ -228,7 +228,10 @@ export class ReplicatedVolumes implements Receiver {
   async loaded(volume: string): Promise<void> {
     if (!this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))) return;
     await this.leases.acquire(volume).catch((error: unknown) => {
-      this.deps.log.info('lease of a loaded volume not acquired; its first pod will acquire it', { volume, error: errorText(error) });
+      this.deps.log.info('lease of a loaded volume not acquired; its first pod will acquire it', {
+        volume,
+        error: errorText(error),
+      });
     });
   }
 

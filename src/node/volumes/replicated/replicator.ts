@@ -12,7 +12,7 @@ import { annotationOf, BEHIND, COPIES, homesOf, SKEIN_DRIVER } from '../../../ap
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
-import { CopyBook } from './copy-book.js';
+import { CopyTracker } from './copy-tracker.js';
 import { copiesAfter, lastCopiesAfter, planCopies, type CopyPlan } from './copy-plan.js';
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { mostBehindMs, type LastCopy } from './lag.js';
@@ -36,7 +36,7 @@ export interface ReplicatorDeps extends CopySenderDeps {
 }
 
 interface Progress {
-  readonly book: CopyBook;
+  readonly tracker: CopyTracker;
   busy: boolean;
   telling: boolean;
   /** Labels of its lag among the metrics. */
@@ -52,7 +52,7 @@ interface Progress {
 /** Where the last snapshot of a volume is that was given back. */
 interface Delivery {
   readonly number: SnapshotNumber;
-  readonly book: CopyBook;
+  readonly tracker: CopyTracker;
   /** Of how many machines the PersistentVolume says that they have it. */
   noted: number;
   /** When those that have it were last asked whether they still do. */
@@ -134,7 +134,7 @@ export class Replicator implements Service {
         const state = this.stateOf(name, now);
         this.show(volume, state, now);
         void this.tell(volume, state, now);
-        const least = state.book.least(term, settingsOf(volume).syncMs, now);
+        const least = state.tracker.least(term, settingsOf(volume).syncMs, now);
         if (least) this.deps.leases.demand(name, least);
         const leaving = used.has(name) ? undefined : { grants };
         if (state.busy || (!leaving && now < state.nextMs)) continue;
@@ -157,7 +157,7 @@ export class Replicator implements Service {
       if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) continue;
       let delivery = this.deliveries.get(name);
       if (!delivery || compareNumbers(delivery.number, number) !== 0) {
-        delivery = { number, book: new CopyBook(now), noted: 0, askedMs: now, busy: false, nextMs: now };
+        delivery = { number, tracker: new CopyTracker(now), noted: 0, askedMs: now, busy: false, nextMs: now };
         this.deliveries.set(name, delivery);
       }
       if (delivery.busy || now < delivery.nextMs) continue;
@@ -171,17 +171,17 @@ export class Replicator implements Service {
   private async deliver(volume: PersistentVolume, delivery: Delivery): Promise<void> {
     const { clock, log } = this.deps;
     const { name = '' } = volume.metadata;
-    const { number, book } = delivery;
+    const { number, tracker } = delivery;
     try {
-      const plan = this.plan(volume, book);
-      const having = () => plan.targets.filter((target) => book.follows(target));
-      const waiting = () => this.free(volume, book).filter((target) => !book.follows(target));
+      const plan = this.plan(volume, tracker);
+      const having = () => plan.targets.filter((target) => tracker.follows(target));
+      const waiting = () => this.free(volume, tracker).filter((target) => !tracker.follows(target));
       const asksAll = clock.monotonicMs() - delivery.askedMs >= QUIET_MS;
       if (asksAll) delivery.askedMs = clock.monotonicMs();
-      const missing = asksAll ? this.free(volume, book) : waiting();
+      const missing = asksAll ? this.free(volume, tracker) : waiting();
       const isCopy = missing.length > 0 && !(await this.deps.isHere(name));
       const shipment = { volume: name, number, isNew: false, isCopy, isAnyWaiting: () => waiting().length > 0 };
-      const { reached } = await this.sender.send(shipment, missing, book);
+      const { reached } = await this.sender.send(shipment, missing, tracker);
       if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
       const isNews = missing.length > 0 || having().length !== delivery.noted;
       if (!isNews || !this.deps.leases.returned().has(name)) return;
@@ -198,7 +198,7 @@ export class Replicator implements Service {
     let state = this.progress.get(name);
     if (!state) {
       state = {
-        book: new CopyBook(now),
+        tracker: new CopyTracker(now),
         busy: false,
         telling: false,
         sinceMs: now,
@@ -240,15 +240,15 @@ export class Replicator implements Service {
     const { clock, log } = this.deps;
     const { name = '', deletionTimestamp } = volume.metadata;
     const { copies, syncMs } = settingsOf(volume);
-    const { book } = state;
+    const { tracker } = state;
     const began = clock.monotonicMs();
     state.nextMs = began + syncMs;
     try {
       if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
-      const plan = this.plan(volume, book);
+      const plan = this.plan(volume, tracker);
       // One of these must have the last copy. Who is slower, away, or has no copy yet, gets it later.
       const awaited = plan.targets.filter((target) => plan.kept.includes(target));
-      const targets = this.sender.free(name, leaving ? awaited : plan.targets, book);
+      const targets = this.sender.free(name, leaving ? awaited : plan.targets, tracker);
       if (targets.length === 0 && (!leaving || awaited.length > 0)) {
         // The first machine that is back gets its copy at once.
         if (copies > 0) state.nextMs = began;
@@ -257,7 +257,7 @@ export class Replicator implements Service {
       const snapshots = await this.deps.snapshots();
       const { quiet } = state;
       if (!leaving && quiet && (await this.isUpToDate(snapshots, name, plan.targets, quiet, began))) {
-        for (const target of quiet.targets) book.arrived(target, quiet.number, began);
+        for (const target of quiet.targets) tracker.arrived(target, quiet.number, began);
         return this.noteCopy(state, began);
       }
       const present = await snapshots.list(name);
@@ -270,16 +270,16 @@ export class Replicator implements Service {
       if (newest && newest.term > term) return this.deps.leases.surpass(name, newest.term);
       const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
       await snapshots.take(name, number);
-      const isAnyWaiting = () => !leaving && this.free(volume, book).length > 0;
+      const isAnyWaiting = () => !leaving && this.free(volume, tracker).length > 0;
       const onArrived = () => this.noteCopy(state, began);
       const shipment = { volume: name, number, isNew: true, isAnyWaiting, onArrived };
-      const { reached, bytes } = await this.sender.send(shipment, targets, book);
-      const following = plan.targets.filter((target) => book.follows(target));
+      const { reached, bytes } = await this.sender.send(shipment, targets, tracker);
+      const following = plan.targets.filter((target) => tracker.follows(target));
       const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, following);
       // Without what a machine has, it would need all of the volume again.
       const bases = [
-        ...others.map((other) => book.newestAt(other) ?? oldestOf(present)),
-        ...plan.targets.filter((target) => !others.includes(target)).map((target) => book.newestAt(target)),
+        ...others.map((other) => tracker.newestAt(other) ?? oldestOf(present)),
+        ...plan.targets.filter((target) => !others.includes(target)).map((target) => tracker.newestAt(target)),
       ];
       await snapshots.prune(name, [...bases.filter((base) => base !== undefined), ...this.sender.inUse(name)]);
       const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
@@ -300,8 +300,8 @@ export class Replicator implements Service {
     state.copied = { takenMs, tookMs: this.deps.clock.monotonicMs() - takenMs };
   }
 
-  private free(volume: PersistentVolume, book: CopyBook): string[] {
-    return this.sender.free(volume.metadata.name ?? '', this.plan(volume, book).targets, book);
+  private free(volume: PersistentVolume, tracker: CopyTracker): string[] {
+    return this.sender.free(volume.metadata.name ?? '', this.plan(volume, tracker).targets, tracker);
   }
 
   private async isUpToDate(
@@ -315,10 +315,10 @@ export class Replicator implements Service {
     return !(await snapshots.hasChanged(name, quiet.number));
   }
 
-  private plan(volume: PersistentVolume, book: CopyBook): CopyPlan {
+  private plan(volume: PersistentVolume, tracker: CopyTracker): CopyPlan {
     const { clock, nodes } = this.deps;
     const { copies } = settingsOf(volume);
-    const refusals = book.refusals(clock.monotonicMs());
+    const refusals = tracker.refusals(clock.monotonicMs());
     const isAllowed = (node: Node) => this.deps.allowsCopy?.(volume, node) ?? true;
     return planCopies(
       { homes: homesOf(volume), self: this.node, copies, refusals, isAllowed },

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 const FILE = 'volume';
 
 /** To be called before the pod gets the volume. */
-export const noteUse = (directory: string, volume: string, file = FILE): Promise<void> =>
+export const recordUse = (directory: string, volume: string, file = FILE): Promise<void> =>
   writeFile(join(directory, file), volume);
 
 /** Uids of pods by volume. */

@@ -1,4 +1,4 @@
-/** This node's part in who may write to replicated volumes: takes, renews and gives back their Leases as {@link planTaking} says, and stops writers in time. */
+/** This node's part in who may write to replicated volumes: takes, renews and gives back their Leases as {@link planAcquisition} says, and stops writers in time. */
 import { rfc3339Micro, type Cancel, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -10,7 +10,7 @@ import { LEASES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Informer } from '../../../client/informer.js';
-import { VolumeAwaited, VolumeError } from '../payloads.js';
+import { VolumeBusyError, VolumeError } from '../payloads.js';
 import {
   FINAL_SNAPSHOT,
   finalSnapshotOf,
@@ -19,7 +19,7 @@ import {
   LEASE_NAMESPACE,
   LEAST_SNAPSHOT,
   leaseNameOf,
-  planTaking,
+  planAcquisition,
   RENEW_MS,
   STOP_MS,
   TAKE_MS,
@@ -152,7 +152,7 @@ export class WriteLeases implements Service {
       if (!step) return;
       if (step.type !== 'wait') continue;
       const left = untilMs - clock.monotonicMs();
-      if (left <= 0) throw new VolumeAwaited(`Multi-Attach error for volume "${volume}" ${step.why}`);
+      if (left <= 0) throw new VolumeBusyError(`Multi-Attach error for volume "${volume}" ${step.why}`);
       await this.event(Math.min(left, (step.forMs ?? LOOK_MS) + 10));
     }
   }
@@ -169,7 +169,7 @@ export class WriteLeases implements Service {
     const now = this.deps.clock.monotonicMs();
     const idleMs = lease ? now - this.see(volume, lease) : 0;
     const isLastGone = this.deps.isGone(lastHolderOf(lease) ?? this.node);
-    const step = planTaking(lease, { node: this.node, isLastGone, ...(await this.deps.local(volume)) }, idleMs);
+    const step = planAcquisition(lease, { node: this.node, isLastGone, ...(await this.deps.local(volume)) }, idleMs);
     if (step.type === 'held') await this.write(volume, lease, undefined);
     if (step.type !== 'take') return step;
     const { from } = step;
@@ -200,7 +200,10 @@ export class WriteLeases implements Service {
       this.turns
         .take(volume, () => this.takeBack(volume, term))
         .catch((error: unknown) => {
-          this.deps.log.warn('failed to reacquire a volume lease for a later term', { volume, error: errorText(error) });
+          this.deps.log.warn('failed to reacquire a volume lease for a later term', {
+            volume,
+            error: errorText(error),
+          });
         });
   }
 
@@ -311,7 +314,9 @@ export class WriteLeases implements Service {
           });
     } catch (error) {
       if (isConflict(error) || isAlreadyExists(error) || isNotFound(error)) return false;
-      throw new VolumeError(`cannot acquire the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
+      throw new VolumeError(`cannot acquire the write lease of volume ${volume}: ${errorText(error)}`, {
+        cause: error,
+      });
     }
     const leftMs = STOP_MS - (clock.monotonicMs() - askedMs);
     // Told first: whoever writes from now on is known to be stopped.
@@ -339,7 +344,10 @@ export class WriteLeases implements Service {
       const lease = await this.read(volume);
       if (lease?.spec?.holderIdentity === this.node) held.lease = lease;
       else if (this.held.get(volume) === held) {
-        this.deps.log.warn('another node took over a volume lease', { volume, holder: lease?.spec?.holderIdentity ?? '' });
+        this.deps.log.warn('another node took over a volume lease', {
+          volume,
+          holder: lease?.spec?.holderIdentity ?? '',
+        });
         await this.lapse(volume, held);
         this.held.delete(volume);
       }

@@ -18,7 +18,7 @@ import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer, Lister } from '../../../client/informer.js';
 import { isVolumeName } from '../pool/volume-pool.js';
-import { isAway } from '../replicated/copy-plan.js';
+import { isNotReadyFor } from '../replicated/copy-plan.js';
 
 export interface SnapshotterDeps {
   readonly client: Client;
@@ -48,7 +48,7 @@ const RETRY_MS = 10_000;
 const MISSING_AFTER_MS = 30_000;
 
 /** The machines that have the data of a snapshot. */
-export const homesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =>
+export const nodesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =>
   (metadata.annotations?.[COPIES] ?? '').split(',').filter((name) => name !== '');
 
 export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
@@ -81,7 +81,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     if (content.spec.source.snapshotHandle) return adopt(content, content.spec.source.snapshotHandle);
     const volume = deps.volumes.get('', content.spec.source.volumeHandle ?? '');
     if (content.status?.snapshotHandle === undefined) return take(content, volume);
-    if (homesOfSnapshot(content).includes(node) && volume) return spread(content, volume);
+    if (nodesOfSnapshot(content).includes(node) && volume) return spread(content, volume);
   }
 
   /** A retained snapshot that is given a new content: each machine that has it says so. */
@@ -89,7 +89,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     if (!isVolumeName(snapshotHandle) || !(await data.hasSnapshot(snapshotHandle))) {
       return reportMissing(content, snapshotHandle);
     }
-    const homes = homesOfSnapshot(content);
+    const homes = nodesOfSnapshot(content);
     const placed = homes.includes(node) ? content : await place(content, [...homes, node]);
     if (placed.status?.readyToUse) return;
     const status = { snapshotHandle, creationTime: clock.nowMs() * 1e6, readyToUse: true };
@@ -149,10 +149,10 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   async function spread(content: VolumeSnapshotContent, volume: PersistentVolume): Promise<ReconcileResult | void> {
     if (annotationOf(volume, COPIES) === undefined) return;
     const { name = '' } = content.metadata;
-    const present = homesOfSnapshot(content);
+    const present = nodesOfSnapshot(content);
     const missing = homesOf(volume).filter((home) => !present.includes(home));
     if (missing.length === 0) return;
-    const sender = present.find((home) => home === node || !isAway(deps.nodes.get('', home), 0, clock.nowMs()));
+    const sender = present.find((home) => home === node || !isNotReadyFor(deps.nodes.get('', home), 0, clock.nowMs()));
     if (sender !== node) return { requeueAfterMs: RETRY_MS };
     const reached: string[] = [];
     for (const home of missing) {
@@ -177,7 +177,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     const { name = '', finalizers = [] } = content.metadata;
     if (!finalizers.includes(CONTENT_FINALIZER)) return;
     // Machines that were taken out of the cluster are not waited for. This node is there as soon as any are known.
-    const homes = homesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));
+    const homes = nodesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));
     const isNobodys = homes.length === 0;
     if (!isNobodys && !homes.includes(node)) return { requeueAfterMs: RETRY_MS };
     if (content.spec.deletionPolicy === 'Delete' && !isNobodys)

@@ -14,7 +14,7 @@ import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { VolumeSource } from '../replicated/replicated-volumes.js';
-import { homesOfSnapshot } from './snapshotter.js';
+import { nodesOfSnapshot } from './snapshotter.js';
 
 const refuse = (text: string) => new PoolError('ERR_POOL', text);
 
@@ -59,7 +59,7 @@ async function fromSnapshot(client: Client, claim: PersistentVolumeClaim, snapsh
     throw refuse(`snapshot ${snapshot.metadata.name} was taken by ${content.spec.driver}, not by ${SKEIN_DRIVER}`);
   }
   checkSize(claim, Number(content.status?.restoreSize ?? 0), 'snapshot');
-  return { snapshot: content.status?.snapshotHandle ?? named, homes: homesOfSnapshot(content) };
+  return { snapshot: content.status?.snapshotHandle ?? named, homes: nodesOfSnapshot(content) };
 }
 
 function fromClaim(claim: PersistentVolumeClaim, other: PersistentVolumeClaim, volumes: Lister<PersistentVolume>) {

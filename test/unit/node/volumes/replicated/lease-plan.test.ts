@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
-import { planTaking, STOP_MS, TAKE_MS, type Local } from '../../../../../src/node/volumes/replicated/lease-plan.js';
+import {
+  planAcquisition,
+  STOP_MS,
+  TAKE_MS,
+  type Local,
+} from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import {
   commonNumber,
   compareNumbers,
@@ -19,8 +24,8 @@ const givenBack = (last: string, final: string): Lease => ({
   metadata: { annotations: { 'volumes.skein.dev/last-holder': last, 'volumes.skein.dev/final-snapshot': final } },
   spec: { holderIdentity: '' },
 });
-const plan = (...args: Parameters<typeof planTaking>) => {
-  const step = planTaking(...args);
+const plan = (...args: Parameters<typeof planAcquisition>) => {
+  const step = planAcquisition(...args);
   if (step.type === 'wait') return `wait: ${step.why}`;
   return step.type === 'take' ? `take ${step.from ? `${step.from.term}.${step.from.count}` : 'as it is'}` : step.type;
 };

@@ -5,7 +5,7 @@ import { oldestOf, type SnapshotNumber } from './snapshot-number.js';
 /** A copy that is overdue by so long does not take the volume's place unasked, in milliseconds. */
 export const OUTDATED_MS = 60_000;
 
-export class CopyBook {
+export class CopyTracker {
   private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly atMs: number }>();
   /** Since when nothing arrives; who failed last comes last. */
   private readonly failing = new Map<string, { readonly sinceMs: number; readonly nextMs: number }>();
