@@ -159,12 +159,17 @@ describe('the ports of an agent, given fuzzed input', function () {
     };
     const manifest = `${dir}.json`;
     await writeFile(manifest, JSON.stringify(pod));
-    await eventually('a running pod', 230_000, async () => {
-      const { code, err } = await cli('apply', '-f', manifest);
-      assert.equal(code, 0, `${err}\n${log.slice(-3000)}`);
-      assert.match((await cli('get', 'pods', '-n', 'kube-public')).out, /Running/);
-      return true;
-    }, 500).finally(() => rm(manifest));
+    await eventually(
+      'a running pod',
+      230_000,
+      async () => {
+        const { code, err } = await cli('apply', '-f', manifest);
+        assert.equal(code, 0, `${err}\n${log.slice(-3000)}`);
+        assert.match((await cli('get', 'pods', '-n', 'kube-public')).out, /Running/);
+        return true;
+      },
+      500,
+    );
     const kubeconfig = await readFile(join(dir, 'admin.kubeconfig'), 'utf8');
     const pem = (field: string) =>
       Buffer.from(new RegExp(`${field}-data"?: "?([\\w+/=]+)`).exec(kubeconfig)?.[1] ?? '', 'base64');
@@ -179,9 +184,11 @@ describe('the ports of an agent, given fuzzed input', function () {
   });
 
   after(async () => {
-    if (agent.exitCode === null && agent.signalCode === null)
-      { agent.kill('SIGKILL'); await once(agent, 'exit'); }
-    await rm(dir, { recursive: true, force: true });
+    if (agent.exitCode === null && agent.signalCode === null) {
+      agent.kill('SIGKILL');
+      await once(agent, 'exit');
+    }
+    for (const path of [dir, `${dir}.json`]) await rm(path, { recursive: true, force: true });
   });
 
   it('serve the API over HTTP/1.1', () =>
