@@ -51,7 +51,7 @@ export interface OwnRequest {
   readonly body?: unknown;
 }
 
-export interface RemoteAnswer {
+export interface RemoteResponse {
   readonly status: number;
   readonly body: Buffer;
 }
@@ -91,7 +91,7 @@ export class RemoteServers {
   }
 
   /** What a server answers to skein itself. Rejects when there is no answer in time, or a larger one than is read. */
-  async ask(api: RemoteApi, { method = 'GET', path, body }: OwnRequest, timeoutMs: number): Promise<RemoteAnswer> {
+  async ask(api: RemoteApi, { method = 'GET', path, body }: OwnRequest, timeoutMs: number): Promise<RemoteResponse> {
     const { open, url } = await this.opener(api);
     return new Promise((resolve, reject) => {
       const bytes = body === undefined ? undefined : Buffer.from(JSON.stringify(body));

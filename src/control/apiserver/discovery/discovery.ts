@@ -7,7 +7,7 @@ import type { AggregatedResource } from './aggregated-form.js';
 
 const FORMAT = 'apidiscovery.k8s.io';
 
-export interface DiscoveryAnswer {
+export interface DiscoveryResponse {
   readonly contentType: string;
   readonly body: object;
 }
@@ -150,7 +150,7 @@ export function aggregated(
   core: boolean,
   version: 'v2' | 'v2beta1',
   shown: ShownGroups = registry,
-): DiscoveryAnswer {
+): DiscoveryResponse {
   const entryOf = (group: string, name: string) => {
     const remote = shown.remote?.(group, name);
     if (remote) return { version: name, resources: remote.resources, freshness: remote.freshness };

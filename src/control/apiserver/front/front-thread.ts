@@ -21,7 +21,7 @@ import {
   type RequestHead,
   type ToFront,
 } from './protocol.js';
-import { RelayedRequest, RelayedResponse, RelayedSocket, type FrontLine } from './relayed-exchange.js';
+import { RelayedRequest, RelayedResponse, RelayedSocket, type FrontChannel } from './relayed-exchange.js';
 
 export interface FrontThreadOptions extends Omit<FrontOptions, 'exchangesBefore'> {
   readonly renewals?: TlsRenewals;
@@ -52,7 +52,7 @@ interface Exchange {
   readonly answered: RelayedResponse | RelayedSocket;
 }
 
-export class FrontThread implements Front, FrontLine {
+export class FrontThread implements Front, FrontChannel {
   readonly name = 'apiserver-front';
   mailbox: Mailbox<ToFront>;
   private worker: Worker | undefined;

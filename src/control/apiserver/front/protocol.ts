@@ -71,8 +71,8 @@ export type Answer =
   /** So many bytes of the body have been used: as many more may come. */
   | readonly ['used', exchange: number, bytes: number]
   | readonly ['dropBody', exchange: number]
-  | readonly ['endWithAnswer', exchange: number]
-  | readonly ['refuseMore', exchange: number];
+  | readonly ['closeAfterResponse', exchange: number]
+  | readonly ['sendGoAway', exchange: number];
 
 /** Who reads a feed. */
 export type Reading =

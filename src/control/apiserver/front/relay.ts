@@ -5,17 +5,17 @@ import {
   connectionKeyOf,
   connectionOf,
   dropBody,
-  endWithAnswer,
+  closeAfterResponse,
   hasNoBody,
   hasUnsizedBody,
-  refuseMore,
+  sendGoAway,
   sendWhole,
   type ApiRequest,
   type ApiResponse,
 } from '../http/exchange.js';
 import { LocalFanOut, sendWithin } from '../http/fan-out.js';
 import { FlushSchedule } from '../http/flush-schedule.js';
-import { GatheredWrites } from './gathered-writes.js';
+import { WriteBatcher } from './write-batcher.js';
 import {
   BODY_WINDOW,
   bufferOf,
@@ -113,7 +113,7 @@ export class Relay {
   private readonly feeds = new Map<number, { readonly fanOut: LocalFanOut<ApiResponse>; readers: number }>();
   private readonly connections = new WeakMap<object, number>();
   private readonly flushes: FlushSchedule;
-  private readonly writes: GatheredWrites;
+  private readonly writes: WriteBatcher;
   private lastExchange: number;
   private lastConnection = 0;
   /** Of the feeds, since the other thread was told. */
@@ -125,7 +125,7 @@ export class Relay {
     private readonly options: Pick<FrontOptions, 'feedBytes' | 'exchangesBefore'>,
   ) {
     this.flushes = new FlushSchedule(clock);
-    this.writes = new GatheredWrites(clock, mailbox);
+    this.writes = new WriteBatcher(clock, mailbox);
     this.lastExchange = options.exchangesBefore;
   }
 
@@ -249,11 +249,11 @@ export class Relay {
         incoming?.drop();
         if (http) dropBody(http.request);
         break;
-      case 'endWithAnswer':
-        if (http) endWithAnswer(http.response);
+      case 'closeAfterResponse':
+        if (http) closeAfterResponse(http.response);
         break;
-      case 'refuseMore':
-        if (http) refuseMore(http.request);
+      case 'sendGoAway':
+        if (http) sendGoAway(http.request);
         break;
     }
   }

@@ -12,7 +12,7 @@ import { BODY_STEP, bufferOf, type Mailbox, type RequestHead, type ToFront } fro
 const ANSWER_WINDOW = 1024 * 1024;
 
 /** How a relayed exchange reaches the front. */
-export interface FrontLine {
+export interface FrontChannel {
   readonly mailbox: Mailbox<ToFront>;
   /** Nothing more is to be told to the exchange. */
   forget(exchange: number): void;
@@ -23,7 +23,7 @@ class BodyCredit {
   private used = 0;
 
   constructor(
-    private readonly line: FrontLine,
+    private readonly line: FrontChannel,
     private readonly exchange: number,
   ) {}
 
@@ -50,7 +50,7 @@ export class RelayedRequest extends Readable implements ApiRequest {
   private readonly credit: BodyCredit;
 
   constructor(
-    private readonly line: FrontLine,
+    private readonly line: FrontChannel,
     private readonly exchange: number,
     readonly connection: Connection,
     { method, url, headers, rawHeaders, unsized, body, complete }: RequestHead,
@@ -85,8 +85,8 @@ export class RelayedRequest extends Readable implements ApiRequest {
     this.line.mailbox.post(['dropBody', this.exchange]);
   }
 
-  refuseMore(): void {
-    this.line.mailbox.post(['refuseMore', this.exchange]);
+  sendGoAway(): void {
+    this.line.mailbox.post(['sendGoAway', this.exchange]);
   }
 
   override _read(): void {
@@ -95,14 +95,14 @@ export class RelayedRequest extends Readable implements ApiRequest {
 }
 
 /** The bytes of an answer on their way to its reader. */
-class AnswerFlow {
+class ResponseFlow {
   /** Bytes that have not left yet. */
   waiting = 0;
   private onRoom: (() => void) | undefined;
   private onEmpty: (() => void) | undefined;
 
   constructor(
-    private readonly line: FrontLine,
+    private readonly line: FrontChannel,
     private readonly exchange: number,
   ) {}
 
@@ -158,14 +158,14 @@ export class RelayedResponse extends EventEmitter implements ApiResponse {
   closed = false;
   private headers: OutgoingHttpHeaders = {};
   private corked: Uint8Array[] | undefined;
-  private readonly flow: AnswerFlow;
+  private readonly flow: ResponseFlow;
 
   constructor(
-    private readonly line: FrontLine,
+    private readonly line: FrontChannel,
     readonly exchange: number,
   ) {
     super();
-    this.flow = new AnswerFlow(line, exchange);
+    this.flow = new ResponseFlow(line, exchange);
   }
 
   /** Bytes that wait for the reader. */
@@ -239,8 +239,8 @@ export class RelayedResponse extends EventEmitter implements ApiResponse {
   }
 
   /** The rest of the request is not waited for. */
-  endWithAnswer(): void {
-    this.line.mailbox.post(['endWithAnswer', this.exchange]);
+  closeAfterResponse(): void {
+    this.line.mailbox.post(['closeAfterResponse', this.exchange]);
   }
 
   taken(bytes: number): void {
@@ -290,15 +290,15 @@ export class RelayedResponse extends EventEmitter implements ApiResponse {
 /** A connection that has left HTTP. */
 export class RelayedSocket extends Duplex {
   private readonly credit: BodyCredit;
-  private readonly flow: AnswerFlow;
+  private readonly flow: ResponseFlow;
 
   constructor(
-    private readonly line: FrontLine,
+    private readonly line: FrontChannel,
     private readonly exchange: number,
   ) {
     super();
     this.credit = new BodyCredit(line, exchange);
-    this.flow = new AnswerFlow(line, exchange);
+    this.flow = new ResponseFlow(line, exchange);
   }
 
   arrived(bytes: Uint8Array): void {

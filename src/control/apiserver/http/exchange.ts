@@ -9,7 +9,7 @@ import type { Readable, Writable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { subjectOf, type Credentials } from '../../../security/authn/authenticator.js';
 import { RelayedRequest, RelayedResponse } from '../front/relayed-exchange.js';
-import { WebSocketAnswer } from './web-socket.js';
+import { WebSocketResponse } from './web-socket.js';
 
 export interface ApiRequest extends Readable {
   readonly method?: string | undefined;
@@ -54,7 +54,7 @@ function lowerCase(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
 
 /** Nobody waits for the answer any more. */
 export function isGone(response: ApiResponse): boolean {
-  if (response instanceof RelayedResponse || response instanceof WebSocketAnswer) return response.closed;
+  if (response instanceof RelayedResponse || response instanceof WebSocketResponse) return response.closed;
   if (response instanceof Http2ServerResponse) return response.stream.destroyed || response.stream.closed;
   return response instanceof ServerResponse && response.destroyed;
 }
@@ -80,7 +80,7 @@ export function sendWhole(response: ApiResponse, code: number, headers: Outgoing
 export function bodyOf(response: ApiResponse): Writable {
   // The answer itself tells of a client that goes away as if all had been sent.
   if (response instanceof Http2ServerResponse) return response.stream;
-  if (response instanceof RelayedResponse || response instanceof WebSocketAnswer) return response.stream();
+  if (response instanceof RelayedResponse || response instanceof WebSocketResponse) return response.stream();
   return response as ApiResponse & Writable;
 }
 
@@ -150,18 +150,18 @@ export function dropBody(request: ApiRequest): void {
 }
 
 /** Over HTTP/1.1 the connection ends with this answer, as what follows of the request would be taken for another one. */
-export function endWithAnswer(response: ApiResponse): void {
+export function closeAfterResponse(response: ApiResponse): void {
   if (response instanceof ServerResponse) response.shouldKeepAlive = false;
-  else if (response instanceof RelayedResponse) response.endWithAnswer();
+  else if (response instanceof RelayedResponse) response.closeAfterResponse();
 }
 
 /**
  * An HTTP/2 connection takes no more requests and ends with those it has. For clients who have not said who they are: streams cost
  * a server more than their senders (CVE-2023-44487), as upstream's `UnauthenticatedHTTP2DOSMitigation`.
  */
-export function refuseMore(request: ApiRequest): void {
+export function sendGoAway(request: ApiRequest): void {
   if (request instanceof Http2ServerRequest) request.stream.session?.close();
-  else if (request instanceof RelayedRequest) request.refuseMore();
+  else if (request instanceof RelayedRequest) request.sendGoAway();
 }
 
 /** Pieces as they are sent, made once for all readers that get the same ones. */
@@ -186,11 +186,11 @@ const chunk = new Joined((pieces) => {
 });
 
 /** Each piece is to stay one: what several readers are sent at once has to be joined. */
-export const keepsPieces = (response: ApiResponse): boolean => response instanceof WebSocketAnswer;
+export const keepsPieces = (response: ApiResponse): boolean => response instanceof WebSocketResponse;
 
 /** Sends pieces of an answer whose head has been sent, and returns how many bytes wait for its reader now. */
 export function sendPieces(response: ApiResponse, pieces: readonly Buffer[]): number {
-  if (response instanceof WebSocketAnswer) {
+  if (response instanceof WebSocketResponse) {
     for (const piece of pieces) response.write(piece);
     return response.writableLength;
   }

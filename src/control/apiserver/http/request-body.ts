@@ -6,7 +6,7 @@ import { Transform, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { ApiError, badRequest, timeout, tooLarge } from '../../../api/errors.js';
 import { MASTERS_GROUP, type UserInfo } from '../../../security/authn/user.js';
-import { endWithAnswer, hasNoBody, hasUnsizedBody, type ApiRequest, type ApiResponse } from './exchange.js';
+import { closeAfterResponse, hasNoBody, hasUnsizedBody, type ApiRequest, type ApiResponse } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
 
 export interface BodyLimits {
@@ -93,7 +93,7 @@ export function receiveBody(
     const cancel = request.complete
       ? undefined
       : clock.timer(timeoutMs, () => {
-          endWithAnswer(response);
+          closeAfterResponse(response);
           fail(requestTimeout());
         });
     const stop = () => {

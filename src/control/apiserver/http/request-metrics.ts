@@ -19,7 +19,7 @@ export interface MeasuredRequest {
   readonly info: ResourceInfo | undefined;
 }
 
-export interface MeasuredAnswer {
+export interface RequestMeasurement {
   /** It stood in line for so long. */
   waited(ms: number): void;
   /** It has been answered. */
@@ -101,7 +101,7 @@ export class RequestMetrics {
     this.certificates.observe(leftMs / 1000);
   }
 
-  begin(request: MeasuredRequest): MeasuredAnswer {
+  begin(request: MeasuredRequest): RequestMeasurement {
     const { url, target, info } = request;
     const verb = reportedVerb(request);
     const path = info ? target?.path : undefined;

@@ -23,7 +23,7 @@ import { unknownPath } from '../unknown-path.js';
 import { creatableOnUpdate } from '../writes/kind-rules.js';
 import type { DeleteParameters, PatchKind, WriteRequest, WriteVerb } from '../writes/write-request.js';
 import { FlushSchedule } from './flush-schedule.js';
-import { representationFor, sendList, sendOne, type ListedObjects } from './object-answer.js';
+import { representationFor, sendList, sendOne, type ListedObjects } from './object-response.js';
 import type { ApiRequest, ApiResponse } from './exchange.js';
 import { isTrue, type ApiVerb, type ResourcePath } from './request-info.js';
 import { sendStatus, warningHeader } from './response.js';

@@ -5,7 +5,7 @@
 import { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import type { Target } from './access.js';
-import { dropBody, endWithAnswer, type ApiRequest, type ApiResponse } from './exchange.js';
+import { dropBody, closeAfterResponse, type ApiRequest, type ApiResponse } from './exchange.js';
 import { requestTimeout, streamBody } from './request-body.js';
 
 export type RouteAccess =
@@ -85,7 +85,7 @@ export async function runRoute(
   const deadline = new Promise<never>((_resolve, reject) => {
     if (deadlineMs === 'none') return;
     cancel = clock.timer(beganMs + deadlineMs - clock.monotonicMs(), () => {
-      endWithAnswer(response);
+      closeAfterResponse(response);
       reject(requestTimeout());
     });
   });

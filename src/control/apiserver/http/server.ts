@@ -34,7 +34,7 @@ import type { ResourceMetrics } from '../resourcemetrics/resource-metrics.js';
 import { unknownPath } from '../unknown-path.js';
 import { attributesOf, decisionAnnotations, refusal, type Target } from './access.js';
 import { actingUser } from './impersonation.js';
-import { connectionOf, dropBody, refuseMore, type ApiRequest, type ApiResponse } from './exchange.js';
+import { connectionOf, dropBody, sendGoAway, type ApiRequest, type ApiResponse } from './exchange.js';
 import { CrossOrigin } from './cross-origin.js';
 import { observerOf } from './exchange-observer.js';
 import { Listener, type Front, type ListenerHandlers, type ListenerOptions } from './listener.js';
@@ -42,14 +42,14 @@ import { FrontThread, type SpawnFront } from '../front/front-thread.js';
 import { PathHandler, type HealthCheck } from './path-handler.js';
 import { BodyBudget, hasBody, NO_BODY, receiveBody, recordBody, type BodyLimits } from './request-body.js';
 import { parseResourcePath, scopeFits, verbOf, type ApiVerb, type ResourcePath } from './request-info.js';
-import { RequestMetrics, type MeasuredAnswer } from './request-metrics.js';
+import { RequestMetrics, type RequestMeasurement } from './request-metrics.js';
 import { requestSpan } from './request-span.js';
 import { ResourceHandler } from './resource-handler.js';
 import { handleReview, isReview, MAX_REVIEW_BYTES } from './reviews.js';
 import { sendError, sendText, warningHeaders } from './response.js';
 import { isStreamed, routesAt, runRoute, type PathExtension, type Route } from './routes.js';
 import { handleTokenRequest, isTokenRequest } from './token-request.js';
-import { isWebSocket, takeProtocolToken, WebSocketAnswer } from './web-socket.js';
+import { isWebSocket, takeProtocolToken, WebSocketResponse } from './web-socket.js';
 import { DEFAULT_WATCH_LIMITS, type WatchStreamLimits } from './watch-stream.js';
 
 export interface ApiServerDeps {
@@ -312,7 +312,7 @@ export class ApiServer implements Service {
   }
 
   /** Receives the body, and only then takes a seat. */
-  private async admit(request: ApiRequest, response: ApiResponse, routed: Routed, measured?: MeasuredAnswer) {
+  private async admit(request: ApiRequest, response: ApiResponse, routed: Routed, measured?: RequestMeasurement) {
     const { clock } = this.deps;
     const limits = hasBody(request) ? this.bodyLimitsOf(routed) : undefined;
     const reservation = this.bodies.forUser(routed.requester);
@@ -327,7 +327,7 @@ export class ApiServer implements Service {
     }
   }
 
-  private measure(request: ApiRequest, url: URL): MeasuredAnswer | undefined {
+  private measure(request: ApiRequest, url: URL): RequestMeasurement | undefined {
     if (!this.requests) return undefined;
     const { method } = request;
     const path = parseResourcePath(url.pathname);
@@ -464,7 +464,7 @@ export class ApiServer implements Service {
     try {
       const url = urlOf(request);
       if (isWebSocket(request) && this.answersInMessages(request, url)) {
-        await this.serve(request, new WebSocketAnswer(request, socket, head));
+        await this.serve(request, new WebSocketResponse(request, socket, head));
         return;
       }
       const measured = this.measure(request, url);
@@ -524,10 +524,10 @@ export class ApiServer implements Service {
       requester = await this.authenticate(request);
     } catch (error) {
       audit?.unauthenticated(request, auditId, verb ?? method.toLowerCase());
-      refuseMore(request);
+      sendGoAway(request);
       throw error;
     }
-    if (requester.name === ANONYMOUS_USER) refuseMore(request);
+    if (requester.name === ANONYMOUS_USER) sendGoAway(request);
     if (path && !verb) throw methodNotAllowed();
     const user = actingUser(request, requester, authorizer);
     const { pathname, searchParams } = url;

@@ -43,7 +43,7 @@ export function takeProtocolToken(request: ApiRequest): string | undefined {
   return Buffer.from(encoded, 'base64url').toString('utf8');
 }
 
-export class WebSocketAnswer extends EventEmitter implements ApiResponse {
+export class WebSocketResponse extends EventEmitter implements ApiResponse {
   statusCode = 200;
   headersSent = false;
   closed = false;

@@ -23,7 +23,7 @@ import {
   callFailure,
   denial,
   dryRunRefusal,
-  InvalidAnswer,
+  InvalidResponse,
   type Remarks,
   requestOf,
   reviewOf,
@@ -216,7 +216,7 @@ export class Dispatcher {
     let why: string;
     try {
       if (version === undefined)
-        throw new InvalidAnswer('webhook does not accept known AdmissionReview versions (v1, v1beta1)');
+        throw new InvalidResponse('webhook does not accept known AdmissionReview versions (v1, v1beta1)');
       const body = reviewOf(version, requestOf(subject, named, uid));
       const { name: webhook, configuration } = hook;
       const answer = await traced(
@@ -227,7 +227,7 @@ export class Dispatcher {
       return verdictOf(answer, version, uid, mutating);
     } catch (error) {
       if (error instanceof WebhookCallError) why = `failed to call webhook: ${error.message}`;
-      else if (error instanceof InvalidAnswer) why = `received invalid webhook response: ${error.message}`;
+      else if (error instanceof InvalidResponse) why = `received invalid webhook response: ${error.message}`;
       else throw error;
     }
     this.deps.log.warn('a webhook failed', { webhook: hook.name, configuration: hook.configuration, error: why });

@@ -87,7 +87,7 @@ export interface Verdict {
 }
 
 /** The answer is not one to this request. `message` is upstream's. */
-export class InvalidAnswer extends Error {
+export class InvalidResponse extends Error {
   readonly code = 'ERR_INVALID_WEBHOOK_ANSWER';
 }
 
@@ -109,18 +109,20 @@ interface AnswerFields {
   readonly auditAnnotations?: unknown;
 }
 
-/** Throws {@link InvalidAnswer}. */
+/** Throws {@link InvalidResponse}. */
 export function verdictOf(answer: unknown, version: string, uid: string, mutating: boolean): Verdict {
   const review = (typeof answer === 'object' && answer !== null ? answer : {}) as Record<string, unknown>;
   const { response } = review;
-  if (typeof response !== 'object' || response === null) throw new InvalidAnswer('webhook response was absent');
+  if (typeof response !== 'object' || response === null) throw new InvalidResponse('webhook response was absent');
   const expected = `admission.k8s.io/${version}, Kind=AdmissionReview`;
   const actual = `${textOf(review['apiVersion'])}, Kind=${textOf(review['kind'])}`;
   const fields = response as AnswerFields;
   if (version === 'v1') {
-    if (actual !== expected) throw new InvalidAnswer(`expected webhook response of ${expected}, got ${actual}`);
+    if (actual !== expected) throw new InvalidResponse(`expected webhook response of ${expected}, got ${actual}`);
     if (fields.uid !== uid) {
-      throw new InvalidAnswer(`expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(fields.uid ?? '')}`);
+      throw new InvalidResponse(
+        `expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(fields.uid ?? '')}`,
+      );
     }
   }
   const { allowed, status, warnings } = fields;
@@ -136,24 +138,24 @@ export function verdictOf(answer: unknown, version: string, uid: string, mutatin
 
 function patchOf({ patch, patchType }: AnswerFields, version: string, mutating: boolean): unknown {
   if (!mutating) {
-    if (version === 'v1' && patch) throw new InvalidAnswer('validating webhook may not return response.patch');
+    if (version === 'v1' && patch) throw new InvalidResponse('validating webhook may not return response.patch');
     return undefined;
   }
   if (typeof patch !== 'string' || patch === '') {
     if (patchType && version === 'v1')
-      throw new InvalidAnswer('webhook returned response.patchType but not response.patch');
+      throw new InvalidResponse('webhook returned response.patchType but not response.patch');
     return undefined;
   }
   if (version === 'v1' && patchType === undefined) {
-    throw new InvalidAnswer('webhook returned response.patch but not response.patchType');
+    throw new InvalidResponse('webhook returned response.patch but not response.patchType');
   }
   if (patchType !== undefined && patchType !== 'JSONPatch') {
-    throw new InvalidAnswer(`webhook returned invalid response.patchType of ${JSON.stringify(patchType)}`);
+    throw new InvalidResponse(`webhook returned invalid response.patchType of ${JSON.stringify(patchType)}`);
   }
   try {
     return parseJson(Buffer.from(patch, 'base64').toString());
   } catch (error) {
-    throw new InvalidAnswer('webhook returned a patch that is not JSON', { cause: error });
+    throw new InvalidResponse('webhook returned a patch that is not JSON', { cause: error });
   }
 }
 

@@ -18,7 +18,7 @@ import { withWrite, type ObjectStore, type WriteReply } from '../../../store/obj
 import { isStale } from '../writes/staged-admission.js';
 import type { Admitted, WriteRequest } from '../writes/write-request.js';
 import type { CompiledWebhook, WebhookConfigurations } from './configurations.js';
-import { isLifeline } from './lifelines.js';
+import { isExemptFromWebhooks } from './exempt-writes.js';
 import { Dispatcher, Mutation, type DispatcherDeps, type Settle } from './dispatcher.js';
 import {
   OPERATIONS,
@@ -99,7 +99,7 @@ export class WebhookStage {
   }
 
   private concerns(written: WriteRequest): boolean {
-    if (isLifeline(written)) return false;
+    if (isExemptFromWebhooks(written)) return false;
     const { verb, group, version, resource, subresource, namespace, name } = written;
     const info = this.deps.registry.find(group, version, resource);
     // A collection over all namespaces is about objects that have one.

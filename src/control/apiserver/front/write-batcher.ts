@@ -6,7 +6,7 @@ import type { Clock } from '../../../base/clock.js';
 import { GroupCommitDelay } from '../../../store/group-commit-delay.js';
 import type { FromFront, Mailbox, RequestHead } from './protocol.js';
 
-export class GatheredWrites {
+export class WriteBatcher {
   /** Exchanges without an answer, those that wait here included. */
   private readonly open = new Set<number>();
   private waiting = 0;

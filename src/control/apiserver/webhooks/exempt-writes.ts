@@ -15,7 +15,7 @@ const LIFELINES: ReadonlySet<string> = new Set([
   'coordination.k8s.io/leases/',
 ]);
 
-export const isLifeline = ({
+export const isExemptFromWebhooks = ({
   user,
   group,
   resource,

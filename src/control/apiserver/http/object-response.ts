@@ -6,7 +6,7 @@ import { FORMATS } from '../reads/formats.js';
 import { partialOf, tableFor } from '../tables/table.js';
 import type { ApiRequest, ApiResponse } from './exchange.js';
 import { negotiate, type Representation } from './negotiation.js';
-import { sendLong } from './long-answer.js';
+import { sendLong } from './streamed-response.js';
 import { sendObject } from './response.js';
 
 export interface ObjectCall {

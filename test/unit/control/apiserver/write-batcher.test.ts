@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { GatheredWrites } from '../../../../src/control/apiserver/front/gathered-writes.js';
+import { WriteBatcher } from '../../../../src/control/apiserver/front/write-batcher.js';
 import { Mailbox, type FromFront, type RequestHead } from '../../../../src/control/apiserver/front/protocol.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 
@@ -11,7 +11,7 @@ describe('writes on their way to the deciding thread', () => {
     const mailbox = new Mailbox<FromFront>(clock, {
       postMessage: (messages: FromFront[]) => void sent.push(messages.map((message) => message[1])),
     });
-    const writes = new GatheredWrites(clock, mailbox);
+    const writes = new WriteBatcher(clock, mailbox);
     for (let i = 1; i <= atOnce; i++) writes.post(-i, {} as RequestHead);
     await clock.advance(0);
     for (let i = 1; i <= atOnce; i++) writes.ended(-i);
