@@ -7,7 +7,7 @@ import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
 import type { FrontProxyAuthority } from '../control/controllers/extensionauthentication/controller.js';
-import { answerAt } from '../control/controllers/gateway/acme/answer.js';
+import { challengeProbe } from '../control/controllers/gateway/acme/challenge-probe.js';
 import { acmeIssuer } from '../control/controllers/gateway/acme/issuer.js';
 import { createControllers } from '../control/controllers/index.js';
 import {
@@ -163,7 +163,7 @@ function roleFactories(
         eventTtl: { ttlMs: settings.eventTtlMinutes * 60_000 },
         ingress: settings.ingress,
         gateways: { reservedPorts: machinePorts(settings), pools: settings.loadBalancer },
-        acme: { issuer: acmeIssuer, answerOf: answerAt(settings.ingressHttpPort) },
+        acme: { issuer: acmeIssuer, probe: challengeProbe(settings.ingressHttpPort) },
         loadBalancer: {
           enabled: settings.loadBalancer,
           reservedPorts: machinePorts(settings),

@@ -129,7 +129,7 @@ function placesOf(
   if (named.length === 0) return no('NoMatchingParent', 'the Gateway has no listener with this name and port');
   const open = named.filter((one) => one.kinds.includes(kind) && isOpenTo(one, route, objects));
   if (open.length === 0) {
-    return no('NotAllowedByListeners', `no listener takes ${kind}s of namespace ${route.metadata.namespace}`);
+    return no('NotAllowedByListeners', `no listener allows ${kind}s from namespace ${route.metadata.namespace}`);
   }
   const places = open.filter(isUsable).map((one): Place => {
     const siblings = own.filter((other) => isUsable(other) && other.listener.port === one.listener.port);
@@ -146,7 +146,7 @@ function placesOf(
   const found = places.filter(({ hosts }) => hosts.length > 0);
   if (found.length > 0) return found;
   const hosts = (route.spec.hostnames ?? []).join(', ');
-  return no('NoMatchingListenerHostname', `no listener is for ${hosts === '' ? 'this route' : hosts}`);
+  return no('NoMatchingListenerHostname', `no listener matches ${hosts === '' ? 'this route' : hosts}`);
 }
 
 function isOpenTo({ gateway, listener }: ListenerView, { metadata }: AnyRoute, { labelsOf }: GatewayObjects): boolean {

@@ -52,14 +52,14 @@ export function viewListeners(gateways: readonly Gateway[], rules: ListenerRules
         const { certificates, resolved } = certificatesOf(gateway, listener, rules);
         const view = { gateway, listener, kinds, certificates, conflict: OK };
         const wrongKind = invalid
-          ? no('InvalidRouteKinds', `${invalid} is no kind of route that a listener for ${protocol} can have`)
+          ? no('InvalidRouteKinds', `${invalid} is not a route kind that ${protocol} listeners support`)
           : resolved;
         if (!known) {
-          const message = `protocol ${protocol} is not served, only HTTP, HTTPS and TLS`;
+          const message = `protocol ${protocol} is not supported; use HTTP, HTTPS or TLS`;
           return { ...view, accepted: no('UnsupportedProtocol', message), resolved: wrongKind };
         }
         if (protocol === 'TLS' && listener.tls?.mode !== 'Passthrough') {
-          const message = 'listeners for TLS can only pass it through: use HTTPS to end it here';
+          const message = 'TLS listeners support only Passthrough; use HTTPS to terminate TLS';
           return { ...view, accepted: no('UnsupportedProtocol', message), resolved: wrongKind };
         }
         const parameters = gateway.spec.infrastructure?.parametersRef;
@@ -108,7 +108,7 @@ function certificatesOf({ metadata }: Gateway, { protocol, tls }: Listener, { gr
   if (protocol !== 'HTTPS') return { certificates, resolved };
   const from = { kind: 'Gateway', namespace: metadata.namespace ?? '' };
   const wrong = 'InvalidCertificateRef';
-  const absent = 'is not there, or holds no certificate with its key';
+  const absent = 'does not exist, or has no certificate and key';
   const wanted = { kind: 'Secret', missing: wrong, wrongKind: wrong, absent } as const;
   for (const reference of tls?.certificateRefs ?? []) {
     const found = resolve(reference, from, wanted, grants, (namespace, name) => isTls(secretOf(namespace, name)));

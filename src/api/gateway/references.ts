@@ -51,5 +51,5 @@ export function resolve(
     return { ok: false, reason: 'RefNotPermitted', message };
   }
   if (exists(namespace, name)) return { ok: true };
-  return { ok: false, reason: wanted.missing, message: `${called} ${wanted.absent ?? 'is not there'}` };
+  return { ok: false, reason: wanted.missing, message: `${called} ${wanted.absent ?? 'does not exist'}` };
 }

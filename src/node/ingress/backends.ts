@@ -6,6 +6,7 @@ import {
   EMPTY,
   identifier,
   InvalidValueError,
+  joined,
   quoted,
   socketAddress,
   type Fragment,
@@ -112,7 +113,7 @@ export class Backends {
     this.bytes.set(owner, bytes);
     this.lines.push({ content: EMPTY, owner }, { content: head, owner });
     for (const one of body) this.lines.push({ content: conf`  ${one}`, owner });
-    const shape = digest([rules.map(({ text }) => text), serverOptions.text, slots.length]);
+    const shape = joined([...rules, serverOptions, conf`${slots.length}`], '\n').text;
     this.sections.set(id.text, { shape, slots });
     return id;
   }

@@ -70,24 +70,29 @@ export function render(
   ]);
   const tlsPorts = table.ports.filter(({ tls }) => tls).map(({ port }) => port);
   const certificates = certificateEntries(table.certificates.filter(({ port }) => tlsPorts.includes(port)));
-  const owned = new Map<string, readonly Line[]>([
-    ['haproxy.cfg', [...base, ...backends.lines]],
-    ...[...maps].map(([name, entries]) => [name, entries.map(mapLine)] as const),
-    ...tlsPorts.map((port) => [listFile(port).text, listLines(certificates, port)] as const),
-  ]);
+  // Most changes are applied at run time and need no files.
+  let built: ReadonlyMap<string, readonly Line[]> | undefined;
+  const owned = () =>
+    (built ??= new Map<string, readonly Line[]>([
+      ['haproxy.cfg', [...base, ...backends.lines]],
+      ...[...maps].map(([name, entries]) => [name, entries.map(mapLine)] as const),
+      ...tlsPorts.map((port) => [listFile(port).text, listLines(certificates, port)] as const),
+    ]));
   return {
     base: digest([textOf(base), settings.defaultCertificate]),
     sections: backends.sections,
     maps,
     certificates,
     rejected,
-    ownerOf: (file, line) => owned.get(file)?.[line - 1]?.owner,
-    files: new Map([
-      ...[...owned].map(([name, all]) => [name, textOf(all)] as const),
-      ...[...backends.scripts.keys()].map((name) => [`${name}.lua`, nativeScript(`lua/${name}.lua`)] as const),
-      ...certificates.map((one) => [one.file.text, `${one.pem.text}\n`] as const),
-      ['default.pem', `${pem(settings.defaultCertificate).text}\n`],
-    ]),
+    ownerOf: (file, line) => owned().get(file)?.[line - 1]?.owner,
+    get files() {
+      return new Map([
+        ...[...owned()].map(([name, all]) => [name, textOf(all)] as const),
+        ...[...backends.scripts.keys()].map((name) => [`${name}.lua`, nativeScript(`lua/${name}.lua`)] as const),
+        ...certificates.map((one) => [one.file.text, `${one.pem.text}\n`] as const),
+        ['default.pem', `${pem(settings.defaultCertificate).text}\n`],
+      ]);
+    },
   };
 }
 

@@ -14,7 +14,7 @@ import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../
 import type { ConfigMap, Event, Node, Secret } from '../../../src/api/types/core-v1.js';
 import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
-import { answerAt } from '../../../src/control/controllers/gateway/acme/answer.js';
+import { challengeProbe } from '../../../src/control/controllers/gateway/acme/challenge-probe.js';
 import { acmeController } from '../../../src/control/controllers/gateway/acme/controller.js';
 import { acmeIssuer } from '../../../src/control/controllers/gateway/acme/issuer.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
@@ -64,7 +64,7 @@ describe('certificates for Ingresses', function () {
     const environment = { client, clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: noMetrics };
     const informers = new InformerSet(environment);
     const deps = { ...environment, informers, events: eventRecorders(environment) };
-    running.push(acmeController(deps, { issuer: acmeIssuer, answerOf: answerAt(httpPort) }), informers);
+    running.push(acmeController(deps, { issuer: acmeIssuer, probe: challengeProbe(httpPort) }), informers);
     for (const service of running.toReversed()) await service.start();
   });
 

@@ -184,7 +184,7 @@ export function gatewayStatusController(deps: SharedDeps, options: GatewayOption
             type: 'Accepted',
             status: served.some(isUsable) ? 'True' : 'False',
             reason: bad ? 'ListenersNotValid' : 'Accepted',
-            message: bad ? `listener ${bad.listener.name} cannot be served as it is` : '',
+            message: bad ? `listener ${bad.listener.name} is not valid` : '',
           };
       const programmed: Wanted =
         place.problem === undefined && accepted.status === 'True'
@@ -213,7 +213,7 @@ export function gatewayStatusController(deps: SharedDeps, options: GatewayOption
     }
     const isNew = placeOf(map, gateway) === undefined && (gateway.status?.addresses ?? []).length === 0;
     if (options.pools === true && isNew && maps.get(POOLS_NAMESPACE, POOLS_NAME)) {
-      return { addresses: [], problem: 'it gets an address of a pool in a moment', reason: 'AddressNotAssigned' };
+      return { addresses: [], problem: 'waiting for an address from a pool', reason: 'AddressNotAssigned' };
     }
     return addressesOf(gateway, ready);
   }
@@ -319,7 +319,7 @@ function addressesOf({ spec }: Gateway, ready: readonly string[]): Place {
   const addresses =
     asked.length > 0 ? asked.flatMap(({ value = '' }) => (ready.includes(value) ? [value] : [])) : ready;
   if (missing) {
-    return { addresses, problem: `${missing.value} is no address of a ready node`, reason: 'AddressNotUsable' };
+    return { addresses, problem: `${missing.value} is not the address of a ready node`, reason: 'AddressNotUsable' };
   }
   const problem = ready.length === 0 ? 'no node is ready' : undefined;
   return { addresses, problem, reason: 'AddressNotAssigned' };

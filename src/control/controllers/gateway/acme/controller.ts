@@ -29,7 +29,7 @@ export const CHALLENGES_NAME = 'skein-acme-challenges';
 export interface AcmeOptions {
   readonly issuer: AcmeIssuer;
   /** What a node answers to an issuer; undefined when nothing came. */
-  readonly answerOf: (address: string, token: string) => Promise<string | undefined>;
+  readonly probe: (address: string, token: string) => Promise<string | undefined>;
 }
 
 /** Issuers wait for each other's answers most of the time. */
@@ -214,7 +214,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     await Promise.all(
       addresses.flatMap((address) =>
         [...answers].map(async ([token, answer]) => {
-          while ((await options.answerOf(address, token)) !== answer && clock.monotonicMs() < until) {
+          while ((await options.probe(address, token)) !== answer && clock.monotonicMs() < until) {
             await clock.sleep(PUBLISH_POLL_MS);
           }
         }),

@@ -63,11 +63,11 @@ describe('certificates of an ACME issuer', () => {
       conditions: [{ type: 'Ready', status: 'True' }],
     };
     await h.client.updateStatus<Node>(NODES, { ...node, status });
-    const answerOf = async (address: string, token: string) => {
+    const probe = async (address: string, token: string) => {
       answers.push(`${address} ${token}`);
       return map('skein-acme-challenges')?.data?.[token];
     };
-    await h.run(acmeController(h, { issuer, answerOf }));
+    await h.run(acmeController(h, { issuer, probe }));
   });
   afterEach(() => h.stop());
 

@@ -1,10 +1,10 @@
-/** What the proxy of a node answers to an issuer's challenge. */
+/** Fetches a node's response to an HTTP-01 challenge, to see that it is ready before the ACME server is asked to validate. */
 import { get } from 'node:http';
 
 const TIMEOUT_MS = 2_000;
 const MAX_BYTES = 1_024;
 
-export const answerAt =
+export const challengeProbe =
   (port: number) =>
   (address: string, token: string): Promise<string | undefined> =>
     new Promise((resolve) => {
