@@ -137,7 +137,10 @@ export class ProxyBench {
 
   async stop(): Promise<void> {
     await this.proxy?.stop();
-    await removeHaproxy({ clock: systemClock, command: launchedCommand }, { directory: join(this.directory, 'proxy'), legacyDirectory: join(this.directory, 'legacy') });
+    await removeHaproxy(
+      { clock: systemClock, command: launchedCommand },
+      { directory: join(this.directory, 'proxy'), legacyDirectory: join(this.directory, 'legacy') },
+    );
     for (const pod of this.pods.values()) pod.close();
     await rm(this.directory, { recursive: true, force: true });
   }
