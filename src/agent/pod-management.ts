@@ -6,7 +6,7 @@ import { launchedCommand } from '../host/launcher.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
 import { HttpPeerImages } from '../node/images/peer-images.js';
-import { Farewell } from '../node/kubelet/farewell.js';
+import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';
@@ -51,7 +51,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,
-      ...(proxy.slices ? { farewell: new Farewell(deps.clock, proxy.slices) } : {}),
+      ...(proxy.slices ? { endpointDrain: new EndpointDrain(deps.clock, proxy.slices) } : {}),
       ...(network ? { networkProblem: () => (network.ready ? undefined : 'the pod network is not ready') } : {}),
     },
     {

@@ -4,7 +4,7 @@
  */
 import { isNotFound } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../api/resource.js';
-import { COPIES, homesOf, writeLeaseName } from '../api/storage/claims.js';
+import { COPIES, nodesOfVolume, writeLeaseName } from '../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import { CliError, UsageError } from './failure.js';
@@ -27,7 +27,7 @@ export async function moved(
   volume: PersistentVolume,
   moves: ReadonlyMap<string, string>,
 ): Promise<PersistentVolume> {
-  const homes = homesOf(volume);
+  const homes = nodesOfVolume(volume);
   const nodes = await Promise.all(homes.map((home) => find(() => client.get<Node>(NODES, '', home))));
   if (nodes.some(isReady)) return volume;
   const home = homes.map((one) => moves.get(one)).find((one) => one !== undefined);

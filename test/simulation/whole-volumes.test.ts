@@ -4,7 +4,7 @@ import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS } from '.
 import type { KubeObject } from '../../src/api/object.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
 import { seededRandom } from '../../src/base/random.js';
-import { homesOf } from '../../src/api/storage/claims.js';
+import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { WholeCluster } from '../../src/testing/sim-agent.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 
@@ -75,7 +75,7 @@ describe('volumes on whole agents', function () {
           const volume = volumes().find((one) => one.metadata.name === spec?.volumeName);
           assert.ok(volume, metadata.name);
           assert.equal(volume.spec?.claimRef?.uid, metadata.uid);
-          const [home = ''] = homesOf(volume);
+          const [home = ''] = nodesOfVolume(volume);
           assert.ok(cluster.machineOf(home).volumes.volumes.has(volume.metadata.name ?? ''), 'its data is there');
           const user = running().find((pod) => metadata.name === `data-${pod.metadata.name}`);
           assert.equal(user?.spec?.nodeName, home);

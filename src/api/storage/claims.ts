@@ -104,7 +104,7 @@ export function fitsNode(
   volume: DeepReadonly<PersistentVolume>,
   node: { readonly name: string; readonly labels: Readonly<Record<string, string>> },
 ): boolean {
-  if (annotationOf(volume, COPIES) !== undefined) return homesOf(volume).includes(node.name);
+  if (annotationOf(volume, COPIES) !== undefined) return nodesOfVolume(volume).includes(node.name);
   const required = volume.spec?.nodeAffinity?.required;
   if (!required) return true;
   return required.nodeSelectorTerms.some((term) =>
@@ -118,7 +118,7 @@ export const COPIES = 'volumes.skein.dev/copies';
 export const BEHIND = 'volumes.skein.dev/behind';
 
 /** The nodes, by host name, that a volume is tied to; none when it is not tied to any. */
-export function homesOf(volume: DeepReadonly<PersistentVolume>): string[] {
+export function nodesOfVolume(volume: DeepReadonly<PersistentVolume>): string[] {
   const copies = annotationOf(volume, COPIES);
   if (copies !== undefined) return copies.split(',').filter((name) => name !== '');
   const { spec } = volume;

@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { makeDirectories, renameForGood } from '../../base/directories.js';
 import { isNotFound } from '../../api/errors.js';
 import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
-import { homesOf, boundVolumeOf, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { nodesOfVolume, boundVolumeOf, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -110,7 +110,7 @@ async function volumesOf(client: HttpClient) {
 
 /** The machine that has the volume itself: of those with copies the one that writes to it, or did last. */
 async function machineOf(client: HttpClient, volume: PersistentVolume): Promise<string> {
-  const [first = ''] = homesOf(volume);
+  const [first = ''] = nodesOfVolume(volume);
   try {
     const lease = await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume.metadata.name ?? ''));
     return lease.spec?.holderIdentity || lease.metadata.annotations?.[LAST_HOLDER] || first;

@@ -5,7 +5,7 @@ import type { LifecycleHandler, Pod } from '../../api/types/core-v1.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { NOTE } from './container-notes.js';
-import type { Farewell } from './farewell.js';
+import type { EndpointDrain } from './endpoint-drain.js';
 import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { podContainers } from './pod-model.js';
@@ -18,7 +18,7 @@ export interface KillerDeps {
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly again: (uid: string) => void;
   /** Without it, containers are asked to stop at once. */
-  readonly farewell?: Pick<Farewell, 'of'>;
+  readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
 }
 
 /** What a container gets at least to end, even if its hook took all the grace. */
@@ -63,7 +63,8 @@ export class ContainerKiller {
     const hook = hookOf(state.pod, container.name, container.annotations[NOTE.preStop]);
     const spec = podContainers(state.pod).find((one) => one.spec.name === container.name)?.spec;
     const deleted = !state.removed && state.pod.metadata.deletionTimestamp !== undefined;
-    const unasked = first && deleted && graceSeconds > 0 ? this.deps.farewell?.of(state.pod, graceSeconds) : undefined;
+    const unasked =
+      first && deleted && graceSeconds > 0 ? this.deps.endpointDrain?.of(state.pod, graceSeconds) : undefined;
     if (hook && first && graceSeconds > 0) {
       const failure = await runHook(hook, {
         runtime,

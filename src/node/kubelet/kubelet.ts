@@ -33,10 +33,10 @@ import { StorageOperations } from '../volumes/storage-operations.js';
 import { admit } from './admission.js';
 import { NOTE, type BackoffRule } from './container-notes.js';
 import type { NodeContext } from './container-starter.js';
-import type { Farewell } from './farewell.js';
+import type { EndpointDrain } from './endpoint-drain.js';
 import { execAnswer, runCommand } from './hooks.js';
 import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
-import { isTerminalPhase, sameStatus, tellsOnlyStatus, type Observed } from './pod-model.js';
+import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
 import type { Verdict } from './plan.js';
 import { admitSecurity, PLAIN_NODE } from './node-security.js';
 import { newPodState, PodWorker, type PodState } from './pod-worker.js';
@@ -69,7 +69,7 @@ export interface KubeletDeps {
   /** Makes what is behind claims usable for pods; without it, pods with claims wait. */
   readonly claims?: ClaimMounter;
   /** Lets pods go on until Services send their requests elsewhere. */
-  readonly farewell?: Pick<Farewell, 'of'>;
+  readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
   /** Where pods' files are kept; on this machine's disk unless told. */
   readonly files?: (sources: PodVolumesDeps) => PodFiles;
 }
@@ -158,7 +158,7 @@ export class Kubelet implements Service {
         event,
         node: options.context,
         again,
-        ...(deps.farewell ? { farewell: deps.farewell } : {}),
+        ...(deps.endpointDrain ? { endpointDrain: deps.endpointDrain } : {}),
       },
       options.backoff,
     );
@@ -257,7 +257,7 @@ export class Kubelet implements Service {
       // Our own status write may be newer than what the informer brings on its way.
       learn(state, pod);
       // Nothing new in our own words. The version before is the informer's: what came with an answer has not been acted on.
-      const isEcho = previous && tellsOnlyStatus(previous, pod) && sameStatus(pod.status, state.reported);
+      const isEcho = previous && changesOnlyStatus(previous, pod) && sameStatus(pod.status, state.reported);
       if (isEcho && !state.removed) return;
       state.removed = false;
       if (pod.metadata.deletionTimestamp !== undefined) state.ending.abort(new Error('the pod is ending'));

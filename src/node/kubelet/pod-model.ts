@@ -35,7 +35,7 @@ const withoutProbeTimes = (status: PodStatus = {}) => ({
 });
 
 /** Whether a version of a pod differs from another by its status at most. */
-export function tellsOnlyStatus(before: Pod, after: Pod): boolean {
+export function changesOnlyStatus(before: Pod, after: Pod): boolean {
   const wish = ({ metadata, spec }: Pod) => ({
     metadata: { ...metadata, resourceVersion: undefined, managedFields: undefined },
     spec,

@@ -15,7 +15,7 @@ import type { PodFiles } from '../volumes/pod-volumes.js';
 import { NOTE, RESTART_BACKOFF, type BackoffRule } from './container-notes.js';
 import { ContainerKiller } from './container-killer.js';
 import { ContainerStarter, type NodeContext, type StarterDeps } from './container-starter.js';
-import type { Farewell } from './farewell.js';
+import type { EndpointDrain } from './endpoint-drain.js';
 import { planPod, type Action, type Failure, type Verdict } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
 import { podIps, podStatus } from './status.js';
@@ -52,7 +52,7 @@ export interface PodWorkerDeps extends StarterDeps {
   readonly prober: Prober;
   readonly volumes: PodFiles;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
-  readonly farewell?: Pick<Farewell, 'of'>;
+  readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
   readonly node: NodeContext;
   /** The pod has changed: call {@link PodWorker.sync} again. */
   readonly again: (uid: string) => void;

@@ -8,7 +8,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Gauge, Metrics } from '../../base/metrics.js';
 import { keyOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { boundVolumeOf, homesOf, SKEIN_DRIVER } from '../../api/storage/claims.js';
+import { boundVolumeOf, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
@@ -119,7 +119,7 @@ export class VolumeUsage implements Service {
     const { driver, volumeHandle = '' } = volume.spec?.csi ?? {};
     if (driver !== SKEIN_DRIVER) return this.deps.otherUse?.(volume);
     // A copy of what another machine writes to is not what is used.
-    if (!homesOf(volume).includes(this.nodeName) || !(await this.deps.has(volumeHandle))) return undefined;
+    if (!nodesOfVolume(volume).includes(this.nodeName) || !(await this.deps.has(volumeHandle))) return undefined;
     return this.deps.pool.use(volumeHandle);
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
-import { DATA_FINALIZER, homesOf } from '../../../src/api/storage/claims.js';
+import { DATA_FINALIZER, nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { moved, movesOf } from '../../../src/cli/moved-volumes.js';
 import type { MemoryClient } from '../../../src/testing/memory-client.js';
@@ -38,7 +38,7 @@ describe('volumes of machines that are gone', () => {
     volume('old');
     const before = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', 'pv');
     const after = await moved(client, before, movesOf(['other=old', 'old=new']));
-    assert.deepEqual(homesOf(after), ['new']);
+    assert.deepEqual(nodesOfVolume(after), ['new']);
     assert.notEqual(after.metadata.uid, before.metadata.uid);
     assert.deepEqual(after.metadata.finalizers, [DATA_FINALIZER]);
     assert.equal(after.spec?.claimRef?.uid, 'claim');

@@ -16,7 +16,7 @@ import {
   annotationOf,
   claimNamesOf,
   DATA_FINALIZER,
-  homesOf,
+  nodesOfVolume,
   isFullyBound,
 } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
@@ -258,7 +258,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
 
   /** Whether all nodes that had the volume were taken out of the cluster. */
   function hasLostAllNodes(volume: PersistentVolume): boolean {
-    const homes = homesOf(volume);
+    const homes = nodesOfVolume(volume);
     return homes.length > 0 && homes.every((home) => !nodes.get('', home));
   }
   return controller;

@@ -11,7 +11,7 @@ import {
   BEHIND,
   COPIES,
   foreignClaimText,
-  homesOf,
+  nodesOfVolume,
   isFullyBound,
   isReservedFor,
   requestOf,
@@ -145,8 +145,8 @@ export function reachOf(
 /** Nodes with an up-to-date copy; those that are behind only when no other is alive. */
 function usableCopies(volume: PersistentVolume, isAlive: (node: string) => boolean): string[] {
   const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
-  const current = homesOf(volume).filter((home) => !behind.includes(home));
-  return current.some(isAlive) ? current : homesOf(volume);
+  const current = nodesOfVolume(volume).filter((home) => !behind.includes(home));
+  return current.some(isAlive) ? current : nodesOfVolume(volume);
 }
 
 /**

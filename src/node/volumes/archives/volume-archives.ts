@@ -15,7 +15,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { capacityOf, DIRECTORY, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { capacityOf, DIRECTORY, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import { feed } from '../feed.js';
@@ -104,7 +104,7 @@ async function load(
   content: Readable,
 ): Promise<void> {
   const present = volumes.get('', volume);
-  if (present?.spec?.csi?.driver !== SKEIN_DRIVER || !homesOf(present).includes(node)) {
+  if (present?.spec?.csi?.driver !== SKEIN_DRIVER || !nodesOfVolume(present).includes(node)) {
     throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
   }
   const kept = await pool.find(volume);

@@ -31,7 +31,7 @@ import {
   DATA_FINALIZER,
   DIRECTORY,
   grantedOf,
-  homesOf,
+  nodesOfVolume,
   isFullyBound,
   requestOf,
   SKEIN_DRIVER,
@@ -81,7 +81,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   const say = (claim: PersistentVolumeClaim, type: EventType, reason: string, message: string) =>
     events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, type, reason, message);
   const isHere = (volume: PersistentVolume) =>
-    volume.spec?.csi?.driver === SKEIN_DRIVER && homesOf(volume).includes(nodeName);
+    volume.spec?.csi?.driver === SKEIN_DRIVER && nodesOfVolume(volume).includes(nodeName);
 
   claims.addHandler({
     onUpsert: (claim) => {
@@ -243,7 +243,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       await deps.forget(volume.spec?.csi?.volumeHandle ?? '');
       log.info('deleted a volume', { volume: name });
     }
-    const others = homesOf(volume).filter((home) => home !== nodeName);
+    const others = nodesOfVolume(volume).filter((home) => home !== nodeName);
     try {
       if (others.length > 0) {
         await client.patch(PERSISTENTVOLUMES, '', name, 'merge', {

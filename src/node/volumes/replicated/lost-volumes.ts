@@ -4,7 +4,7 @@
  * With {@link GIVE_UP} on the Lease, pods avoid this machine and any copy may take the volume.
  */
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
-import { annotationOf, BEHIND, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -51,7 +51,7 @@ export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
     const volume = volumes.get('', name);
     if (!lease || volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) return;
     const isAwaited = lastHolderOf(lease) === node && Boolean(lease.spec?.holderIdentity || finalSnapshotOf(lease));
-    const others = homesOf(volume).filter((home) => home !== node);
+    const others = nodesOfVolume(volume).filter((home) => home !== node);
     if (isAwaited && (await deps.isMissing(name))) {
       if (isGivenUp(lease) && others.length > 0) await giveUp(volume, lease, others);
       else tell(volume, adviceFor(name, node, others));

@@ -6,7 +6,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { LEASES, PERSISTENTVOLUMECLAIMS, STORAGECLASSES } from '../../../api/resource.js';
-import { allowsNode, capacityOf, classOfVolume, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { allowsNode, capacityOf, classOfVolume, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
@@ -339,7 +339,7 @@ export class ReplicatedVolumes implements Receiver {
     const follows = behindMs !== undefined && behindMs < 4 * syncMs + 5_000;
     const others = (claim.status?.conditions ?? []).filter(({ type }) => type !== COPIED);
     const before = claim.status?.conditions?.find(({ type }) => type === COPIED);
-    const nodes = homesOf(this.deps.volumes.get('', volume.metadata.name ?? '') ?? volume).filter(
+    const nodes = nodesOfVolume(this.deps.volumes.get('', volume.metadata.name ?? '') ?? volume).filter(
       (one) => one !== this.node,
     );
     const shown = /at most (\d+) s behind/.exec(before?.message ?? '')?.[1];

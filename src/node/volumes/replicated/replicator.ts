@@ -8,7 +8,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
-import { annotationOf, BEHIND, COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
@@ -321,7 +321,7 @@ export class Replicator implements Service {
     const refusals = tracker.refusals(clock.monotonicMs());
     const isAllowed = (node: Node) => this.deps.allowsCopy?.(volume, node) ?? true;
     return planCopies(
-      { homes: homesOf(volume), self: this.node, copies, refusals, isAllowed },
+      { homes: nodesOfVolume(volume), self: this.node, copies, refusals, isAllowed },
       nodes.list(),
       clock.nowMs(),
     );
@@ -337,7 +337,7 @@ export class Replicator implements Service {
       .filter((other) => !reached.includes(other))
       .sort()
       .join();
-    if (homes === homesOf(volume).sort().join() && behind === (annotationOf(volume, BEHIND) ?? '')) return;
+    if (homes === nodesOfVolume(volume).sort().join() && behind === (annotationOf(volume, BEHIND) ?? '')) return;
     const metadata = { annotations: { [COPIES]: homes, [BEHIND]: behind || null } };
     await this.deps.client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', volume.metadata.name ?? '', 'merge', {
       metadata,

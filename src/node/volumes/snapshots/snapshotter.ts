@@ -7,7 +7,7 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { isNotFound } from '../../../api/errors.js';
-import { annotationOf, capacityOf, COPIES, homesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { annotationOf, capacityOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import {
   CONTENT_FINALIZER,
   VOLUMESNAPSHOTCONTENTS,
@@ -150,7 +150,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     if (annotationOf(volume, COPIES) === undefined) return;
     const { name = '' } = content.metadata;
     const present = nodesOfSnapshot(content);
-    const missing = homesOf(volume).filter((home) => !present.includes(home));
+    const missing = nodesOfVolume(volume).filter((home) => !present.includes(home));
     if (missing.length === 0) return;
     const sender = present.find((home) => home === node || !isNotReadyFor(deps.nodes.get('', home), 0, clock.nowMs()));
     if (sender !== node) return { requeueAfterMs: RETRY_MS };

@@ -1,7 +1,7 @@
 /** Where the content of a new volume comes from: `dataSource` of its claim, a snapshot or another claim. */
 import { isNotFound } from '../../../api/errors.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
-import { boundVolumeOf, capacityOf, homesOf, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { boundVolumeOf, capacityOf, nodesOfVolume, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import {
   isContentOf,
   VOLUMESNAPSHOTCONTENTS,
@@ -69,7 +69,7 @@ function fromClaim(claim: PersistentVolumeClaim, other: PersistentVolumeClaim, v
     throw refuse(`the volume of the source PVC ${other.metadata.name} was not made by ${SKEIN_DRIVER}`);
   }
   checkSize(claim, capacityOf(volume).value, 'PVC');
-  return { volume: volume.spec.csi.volumeHandle, homes: homesOf(volume) };
+  return { volume: volume.spec.csi.volumeHandle, homes: nodesOfVolume(volume) };
 }
 
 function checkSize(claim: PersistentVolumeClaim, bytes: number, what: string): void {

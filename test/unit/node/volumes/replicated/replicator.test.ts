@@ -8,7 +8,7 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { noMetrics } from '../../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { PERSISTENTVOLUMES } from '../../../../../src/api/resource.js';
-import { annotationOf, BEHIND, COPIES, homesOf, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../../../src/api/types/core-v1.js';
 import { PoolError } from '../../../../../src/node/volumes/pool/volume-pool.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
@@ -192,7 +192,7 @@ describe('copies of volumes', () => {
     await pass(1_000);
     receive = () => Promise.reject(new Error('the agent starts again'));
     await pass(15_000);
-    assert.deepEqual(client.all<PersistentVolume>(PERSISTENTVOLUMES).map(homesOf), [['a', 'b']]);
+    assert.deepEqual(client.all<PersistentVolume>(PERSISTENTVOLUMES).map(nodesOfVolume), [['a', 'b']]);
     assert.deepEqual(
       client.all<PersistentVolume>(PERSISTENTVOLUMES).map((one) => annotationOf(one, BEHIND)),
       ['b'],

@@ -16,7 +16,7 @@ const SETTLE_MS = 300;
 const MAX_WAIT_MS = 2_000;
 const HEADLESS = 'service.kubernetes.io/headless';
 
-export class Farewell {
+export class EndpointDrain {
   private readonly waiting = new Set<() => void>();
 
   constructor(

@@ -4,7 +4,7 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { ENDPOINTSLICES } from '../../../../src/api/resource.js';
 import type { EndpointConditions, EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { Informer } from '../../../../src/client/informer.js';
-import { Farewell } from '../../../../src/node/kubelet/farewell.js';
+import { EndpointDrain } from '../../../../src/node/kubelet/endpoint-drain.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 
@@ -16,13 +16,13 @@ describe('pods that Services send requests to', () => {
   let clock: ManualClock;
   let client: MemoryClient;
   let slices: Informer<EndpointSlice>;
-  let farewell: Farewell;
+  let endpointDrain: EndpointDrain;
 
   beforeEach(async () => {
     clock = new ManualClock();
     client = new MemoryClient({ clock, random: seededRandom(1) });
     slices = new Informer<EndpointSlice>({ client, clock, log: silentLogger }, ENDPOINTSLICES);
-    farewell = new Farewell(clock, slices);
+    endpointDrain = new EndpointDrain(clock, slices);
     await slices.start();
     await slices.synced;
   });
@@ -40,7 +40,7 @@ describe('pods that Services send requests to', () => {
   async function waits(graceSeconds: number, change?: () => Promise<unknown>) {
     let over = false;
     const began = clock.monotonicMs();
-    const task = farewell.of(POD, graceSeconds).then(() => (over = true));
+    const task = endpointDrain.of(POD, graceSeconds).then(() => (over = true));
     await clock.advance(0);
     for (let step = 0; !over && step < 100; step++) {
       if (step === 2) await change?.();
