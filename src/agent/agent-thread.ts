@@ -4,7 +4,7 @@ import { parentPort, resourceLimits, workerData } from 'node:worker_threads';
 import { systemClock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
 import { keepCompiledCode } from '../host/compiled-code.js';
-import { ownThreadPath, threadCpuMs } from '../host/watchdog/thread-cpu.js';
+import { ownThreadPath, ThreadCpu } from '../host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../host/watchdog/work-board.js';
 import { WorkTracker } from '../host/watchdog/work-tracker.js';
 import type { WatchdogLink } from './containment.js';
@@ -23,7 +23,10 @@ async function run(): Promise<void> {
   const tracker = new WorkTracker(systemClock, new WorkBoard(board));
   tracker.start();
   const threadPath = ownThreadPath();
-  post({ type: 'loaded', threadPath, facts: { heapLimitBytes: heapLimitBytes(), loadCpuMs: threadCpuMs(threadPath) } });
+  const cpu = new ThreadCpu(threadPath);
+  const loadCpuMs = cpu.userMs();
+  cpu.close();
+  post({ type: 'loaded', threadPath, facts: { heapLimitBytes: heapLimitBytes(), loadCpuMs } });
 
   const watchdog: WatchdogLink = {
     tracker,

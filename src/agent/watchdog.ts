@@ -14,7 +14,7 @@ import { PeerNotifier } from '../cluster/quarantine/peer-notifier.js';
 import { PendingRecords } from '../cluster/quarantine/pending-records.js';
 import type { QuarantineRecord } from '../cluster/quarantine/record.js';
 import { Judge, type Blame, type Verdict } from '../host/watchdog/judge.js';
-import { threadCpuMs } from '../host/watchdog/thread-cpu.js';
+import { ThreadCpu } from '../host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../host/watchdog/work-board.js';
 import { createLogger } from '../observability/log.js';
 import type { AgentConfig } from './config.js';
@@ -78,7 +78,7 @@ class WatchedThread {
   private readonly board = new WorkBoard();
   private readonly outcome = deferred<Outcome>();
   private judge: Judge | undefined;
-  private threadPath: string | undefined;
+  private cpu: ThreadCpu | undefined;
   private cancelSample: Cancel | undefined;
   private isOver = false;
   /** When the other peers know what they need to before the thread goes. */
@@ -127,7 +127,7 @@ class WatchedThread {
   private receive(message: FromAgentThread): void {
     switch (message.type) {
       case 'loaded':
-        this.threadPath = message.threadPath;
+        this.cpu = new ThreadCpu(message.threadPath);
         this.judge = new Judge(message.facts, this.patience);
         this.options.onProgress?.();
         return this.sample(this.judge);
@@ -156,7 +156,7 @@ class WatchedThread {
   private sample(judge: Judge): void {
     if (this.isOver) return;
     const { clock } = this.tools;
-    const usage = { cpuMs: threadCpuMs(this.threadPath), rssBytes: process.memoryUsage.rss() };
+    const usage = { cpuMs: this.cpu?.userMs() ?? 0, rssBytes: process.memoryUsage.rss() };
     const verdict = judge.observe({ ...this.board.read(), ...usage, atMs: clock.monotonicMs() });
     this.act(verdict);
     const delayMs = verdict.type === 'healthy' && !verdict.busy ? SAMPLE_MS.idle : SAMPLE_MS.busy;
@@ -193,6 +193,7 @@ class WatchedThread {
   private finish(outcome: Outcome): void {
     this.isOver = true;
     this.cancelSample?.();
+    this.cpu?.close();
     this.outcome.resolve(outcome);
   }
 }

@@ -29,7 +29,7 @@ export interface Blame {
 }
 
 export type Verdict =
-  /** `busy`: a run was seen since the event loop last turned, so sample again soon. */
+  /** `busy`: a run was seen twice since the event loop last turned, so sample again soon. */
   | { readonly type: 'healthy'; readonly busy: boolean }
   /** `guiltyIfFatal`: it has taken enough memory to be blamed if the process dies now. */
   | { readonly type: 'suspect'; readonly blame: Blame; readonly guiltyIfFatal: boolean }
@@ -89,7 +89,7 @@ export class Judge {
       const blame: Blame = { run: largest, cause: 'memory', amount: largest.retainedBytes };
       return { type: 'suspect', blame, guiltyIfFatal: true };
     }
-    return { type: 'healthy', busy: this.accounts.size > 0 };
+    return { type: 'healthy', busy: [...this.accounts.values()].some(({ samples }) => samples > 1) };
   }
 
   /** The thread has run out of memory and left the board like this. Whoever merely ran last is not blamed. */
@@ -107,7 +107,7 @@ export class Judge {
   private charge(sample: Sample): RunView | undefined {
     const previous = this.previous ?? sample;
     this.previous = sample;
-    const cpuMs = Math.min(sample.cpuMs - previous.cpuMs, MAX_STEP_MS);
+    const cpuMs = Math.max(0, Math.min(sample.cpuMs - previous.cpuMs, MAX_STEP_MS));
     if (sample.beats === previous.beats) this.stalledCpuMs += cpuMs;
     else {
       this.stalledCpuMs = 0;

@@ -15,7 +15,8 @@ const ENTRIES = 1;
 const LAST_SLOT = 2;
 const INSIDE = 3;
 const HEAP_USED = 4;
-const HEADER_CELLS = 5;
+const SLOTS_USED = 5;
+const HEADER_CELLS = 6;
 
 const RUN_ID = 0;
 const RETAINED = 1;
@@ -70,6 +71,7 @@ export class WorkBoard {
     const length = this.labels.write(label, slot * LABEL_BYTES, LABEL_BYTES);
     // A character of up to four bytes may have been left out.
     if (length > LABEL_BYTES - 4) return false;
+    if (slot >= this.cell(SLOTS_USED)) this.cells[SLOTS_USED] = slot + 1;
     this.cells[cellOf(slot, LABEL_LENGTH)] = length;
     this.cells[cellOf(slot, RETAINED)] = 0;
     this.cells[cellOf(slot, RUN_ID)] = id;
@@ -96,7 +98,7 @@ export class WorkBoard {
 
   read(): BoardView {
     let largest: RunView | undefined;
-    for (let slot = 0; slot < SLOTS; slot++) {
+    for (let slot = 0; slot < this.cell(SLOTS_USED); slot++) {
       if (this.cell(cellOf(slot, RETAINED)) > (largest?.retainedBytes ?? 0)) largest = this.runAt(slot) ?? largest;
     }
     return {

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { systemClock } from '../../../src/base/clock.js';
 import { deferred } from '../../../src/base/deferred.js';
 import { Judge, type Sample, type Verdict } from '../../../src/host/watchdog/judge.js';
-import { ownThreadPath, threadCpuMs } from '../../../src/host/watchdog/thread-cpu.js';
+import { ownThreadPath, ThreadCpu } from '../../../src/host/watchdog/thread-cpu.js';
 import { SLOTS, WorkBoard } from '../../../src/host/watchdog/work-board.js';
 import { WorkTracker } from '../../../src/host/watchdog/work-tracker.js';
 
@@ -138,7 +138,9 @@ describe('the work tracker', () => {
   });
 
   it("reads the thread's CPU time", () => {
-    const path = ownThreadPath();
-    assert.ok(threadCpuMs(path) > 0 && threadCpuMs(path) <= process.cpuUsage().user / 1_000 + 1_000);
+    const cpu = new ThreadCpu(ownThreadPath());
+    const [first, second] = [cpu.userMs(), cpu.userMs()];
+    cpu.close();
+    assert.ok(first > 0 && second >= first && second <= process.cpuUsage().user / 1_000 + 1_000);
   });
 });
