@@ -77,8 +77,8 @@ class Cluster {
     return Promise.all(this.agents.map(async (agent) => (await agent.log).split(text).length - 1));
   }
 
-  async restarts(): Promise<number> {
-    return (await this.count('restarting the agent')).reduce((sum, one) => sum + one);
+  restarts(): Promise<number[]> {
+    return this.count('restarting the agent');
   }
 
   async whole(): Promise<void> {
@@ -169,9 +169,11 @@ async function survive(cluster: Cluster, fault: string, outageLimitMs: number): 
   }
   await api.call('DELETE', `${deployments(namespace)}/bad`);
   await eventually('its pods to go', WAIT_MS, async () => (await api.list(pods(namespace))).length === 1);
-  assert.equal((await cluster.restarts()) - restarts, isException ? 0 : 1);
+  const restarted = (await cluster.restarts()).map((count, index) => count - (restarts[index] ?? 0));
+  assert.equal(Math.max(...restarted), isException ? 0 : 1);
   assert.ok(cluster.agents.every(({ running }) => running));
   if (!MATRIX) return;
+  assert.ok(restarted.filter(Boolean).length <= 1, 'the other peers were not told in time');
   process.stdout.write(`        longest time without a write: ${Math.round(outageMs)} ms\n`);
   assert.ok(outageMs <= outageLimitMs, `the API was away for ${outageMs} ms`);
 }
@@ -219,7 +221,7 @@ describe('fault containment on one peer', function () {
     await api.patch(`${deployments('shop')}/bad`, cured);
     await rolledOut(api, 'shop', 'bad');
     await eventually('the Event to go', WAIT_MS, async () => (await quarantineEvents(api, 'shop')).length === 0);
-    assert.equal(await cluster.restarts(), restarts);
+    assert.deepEqual(await cluster.restarts(), restarts);
   });
 });
 

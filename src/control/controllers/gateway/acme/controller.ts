@@ -65,6 +65,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     name: 'acme',
     workers: WORKERS,
     waitFor: [ingresses, classes, gateways, gatewayClasses, ...routes.slice(0, 1), secrets, maps, nodes],
+    subject: (key) => secrets.subject(key),
     reconcile,
   });
   const wakeAll = () => {
