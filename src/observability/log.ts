@@ -1,6 +1,6 @@
 /** Log sinks: JSON lines (pino) for machines, or one readable line each for people. Written to stderr unless told. */
 import { createRequire } from 'node:module';
-import type { Logger as Pino } from 'pino';
+import type { Logger as Pino, pino as createPino } from 'pino';
 import { errorText, type LogFields, type Logger } from '../base/log.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -25,7 +25,7 @@ export function createLogger(options: LogOptions): Logger {
 
 function jsonLogger({ level, nowMs }: LogOptions, sink: LogSink): Logger {
   // Loaded on demand: each thread that logs has its own copy.
-  const { pino } = createRequire(import.meta.url)('pino') as typeof import('pino');
+  const { pino } = createRequire(import.meta.url)('pino') as { pino: typeof createPino };
   const timestamp = () => `,"time":"${new Date(nowMs()).toISOString()}"`;
   const formatters = { level: (label: string) => ({ level: label }) };
   return wrap(pino({ level, base: null, messageKey: 'message', timestamp, formatters }, sink));
