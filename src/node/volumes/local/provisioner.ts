@@ -77,7 +77,14 @@ const MODES: ReadonlySet<string> = new Set(['ReadWriteOnce', 'ReadWriteOncePod']
 export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Controller {
   const { client, pool, claims, volumes, log } = deps;
   const events = createEventRecorder(deps, { component: SKEIN_DRIVER, host: nodeName });
-  const controller = new Controller(deps, { name: 'volumes', workers: 4, waitFor: [claims, volumes], reconcile });
+  const controller = new Controller(deps, {
+    name: 'volumes',
+    workers: 4,
+    waitFor: [claims, volumes],
+    subject: (key) =>
+      key.startsWith(VOLUME) ? volumes.subject(key.slice(VOLUME.length)) : claims.subject(key.slice(CLAIM.length)),
+    reconcile,
+  });
   const say = (claim: PersistentVolumeClaim, type: EventType, reason: string, message: string) =>
     events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, type, reason, message);
   const isHere = (volume: PersistentVolume) =>
