@@ -3,8 +3,10 @@ import { parseArgs } from 'node:util';
 import { systemClock } from '../../src/base/clock.js';
 import { runAll } from '../../test/simulation/history-pool.js';
 import { failureOf, Tally } from '../../test/simulation/history-tally.js';
+import { runFuzzers } from './fuzz.js';
 
 const HELP = `usage: scripts/soak [--histories N] [--for DURATION] [--first SEED] [--workers N]
+       scripts/soak --fuzz SCALE [--first SEED]
 
 Runs seeded histories of simulated clusters under faults, checks each, and prints the seed of every one that fails. Replay it
 with SEED=n npx mocha test/simulation/histories.test.ts
@@ -12,7 +14,8 @@ with SEED=n npx mocha test/simulation/histories.test.ts
   --histories N    how many (1000000)
   --for DURATION   no longer than that: 90s, 30m, 12h
   --first SEED     where to begin (1); an interrupted run says where to go on
-  --workers N      processes (one for each processor)
+  --workers N      processes (one for each CPU)
+  --fuzz SCALE     run the fuzzers instead, with SCALE times the cases that CI tries
 
 The last line is the verdict; the exit status is 1 when a history failed. An interrupt (Ctrl-C) ends it in order, too.`;
 
@@ -38,11 +41,13 @@ function optionsOf(args: string[]) {
       for: { type: 'string' },
       first: { type: 'string', default: '1' },
       workers: { type: 'string' },
+      fuzz: { type: 'string' },
       help: { type: 'boolean', short: 'h' },
     },
   });
   return {
     help: values.help === true,
+    fuzz: values.fuzz === undefined ? undefined : count('fuzz', values.fuzz),
     histories: values.histories === undefined ? undefined : count('histories', values.histories),
     forMs: values.for === undefined ? undefined : durationMs(values.for),
     first: count('first', values.first),
@@ -92,6 +97,7 @@ async function soak({ histories, forMs, first, workers }: ReturnType<typeof opti
 try {
   const options = optionsOf(process.argv.slice(2));
   if (options.help) say(HELP);
+  else if (options.fuzz !== undefined) process.exitCode = runFuzzers(options.fuzz, options.first);
   else process.exitCode = await soak(options);
 } catch (error) {
   process.stderr.write(`soak: ${error instanceof Error ? error.message : String(error)}\n`);

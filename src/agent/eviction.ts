@@ -137,6 +137,7 @@ async function readMachine(dataDir: string, images: () => Promise<Reading | unde
 
 async function readMemory(): Promise<Reading | undefined> {
   const text = await readFile('/proc/meminfo', 'utf8').catch(() => '');
+  // regex-exempt: the names are constants, and the text is the kernel's.
   const bytes = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(text)?.[1] ?? NaN) * 1024;
   const [available, capacity] = [bytes('MemAvailable'), bytes('MemTotal')];
   return Number.isFinite(available) && Number.isFinite(capacity) ? { available, capacity } : undefined;

@@ -9,6 +9,7 @@
  * | StatefulSets, the pods they control, the claims their templates name | `majority`: their names are identities |
  * | everything else | `replicate` |
  */
+import { ownValue } from '../base/own-value.js';
 import type { KubeObject } from '../api/object.js';
 import type { Partition } from '../store/kind-policy.js';
 import type { ObjectKey } from '../store/object-store.js';
@@ -62,7 +63,7 @@ function ofPod(pod: KubeObject, namespace: string, get: Get): Partition {
   let kind: Partition = 'replicate';
   for (let i = 0; i < MAX_OWNERS; i++) {
     const owner = owned.metadata.ownerReferences?.find(({ controller }) => controller);
-    const place = owner && CONTROLLERS[owner.kind];
+    const place = owner && ownValue(CONTROLLERS, owner.kind);
     if (!owner || !place) return kind;
     kind = BY_KIND[`${place.group}/${place.resource}`] ?? kind;
     const present = get({ ...place, namespace, name: owner.name });

@@ -44,6 +44,8 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   readonly settings?: Partial<StoreSettings & ControlPlaneSettings>;
   /** What the pods of a machine use of its processors, each, in thousandths; nothing unless told. */
   readonly cpuOfPods?: (machine: string) => number;
+  /** Asked at each start: another process to run on the peer's disk in place of the agent. */
+  readonly instead?: (parts: ProcessParts) => SimProcess | undefined;
 }
 
 type Surroundings = Pick<MeshView, 'tcpProbe' | 'podAnswers'> & { readonly kubelets: KubeletReader };
@@ -146,7 +148,7 @@ export class WholeCluster {
   /** Nanoseconds that each pod of a machine has used, which only grow. */
   private readonly processorTime = new Map<string, { readonly atMs: number; readonly used: number }>();
 
-  constructor({ settings = {}, cpuOfPods = () => 0, ...options }: WholeClusterOptions) {
+  constructor({ settings = {}, cpuOfPods = () => 0, instead, ...options }: WholeClusterOptions) {
     const process = (parts: ProcessParts) => {
       const machine = this.machineOf(parts.id);
       machine.powered = true;
@@ -154,7 +156,7 @@ export class WholeCluster {
       this.agents.set(parts.id, agent);
       return agent;
     };
-    this.sim = new SimCluster({ ...options, process });
+    this.sim = new SimCluster({ ...options, process: (parts) => instead?.(parts) ?? process(parts) });
     for (const [i, { id }] of this.sim.peers.entries()) {
       this.machines.set(id, new SimMachine(this.sim.clock, i, options.seed * 977 + i));
     }

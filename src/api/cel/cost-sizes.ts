@@ -2,6 +2,7 @@
  * How large the values of a schema can be: what a static estimate of costs starts from. A value that the schema does not bound is
  * as large as a request can be. The figures are those of Kubernetes, so that the same definitions are refused.
  */
+import { ownValue } from '../../base/own-value.js';
 import { escapeProperty, type StructuralSchema } from './schema-types.js';
 
 /** The largest request that upstream assumes, in bytes. */
@@ -106,7 +107,7 @@ export function sizedTypeOf(schema: BoundedSchema, isResource = false): SizedTyp
     case 'string':
       return textSize(schema);
     default: {
-      const min = SHORTEST[schema.type ?? ''];
+      const min = ownValue(SHORTEST, schema.type ?? '');
       return min === undefined ? undefined : { max: 0, min };
     }
   }

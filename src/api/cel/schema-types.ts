@@ -1,4 +1,5 @@
 /** Structural schemas of custom resources as CEL types, with Kubernetes' escaping of property names. */
+import { ownValue } from '../../base/own-value.js';
 import {
   BOOL,
   BYTES,
@@ -76,9 +77,9 @@ export function typeOfSchema(schema: StructuralSchema, isRoot = false): CelType 
     case 'array':
       return listType(schema);
     case 'string':
-      return STRING_FORMATS[schema.format ?? ''] ?? STRING;
+      return ownValue(STRING_FORMATS, schema.format ?? '') ?? STRING;
     default:
-      return SCALARS[schema.type ?? ''] ?? DYN;
+      return ownValue(SCALARS, schema.type ?? '') ?? DYN;
   }
 }
 

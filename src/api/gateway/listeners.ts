@@ -1,4 +1,5 @@
 /** What becomes of the listeners of all Gateways of ours: they share the nodes' ports, so the older one has a port that two want differently. Pure. */
+import { ownValue } from '../../base/own-value.js';
 import { keyOf } from '../object.js';
 import type { Secret } from '../types/core-v1.js';
 import type { Gateway, Listener, ReferenceGrant, RouteKind } from '../types/gateway-v1.js';
@@ -47,7 +48,7 @@ export function viewListeners(gateways: readonly Gateway[], rules: ListenerRules
       return gateway.spec.listeners.map((listener): ListenerView => {
         const { port, protocol, hostname = '' } = listener;
         const owner = keyOf(gateway);
-        const known = KINDS[protocol];
+        const known = ownValue(KINDS, protocol);
         const { kinds, invalid } = kindsOf(listener.allowedRoutes?.kinds, known ?? []);
         const { certificates, resolved } = certificatesOf(gateway, listener, rules);
         const view = { gateway, listener, kinds, certificates, conflict: OK };

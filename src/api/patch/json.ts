@@ -13,6 +13,9 @@ export const MAX_JSON_PATCH_OPERATIONS = 10_000;
 /** Upstream's limit of what `copy` operations may add, in bytes of JSON: copies of copies grow without bound. */
 export const MAX_JSON_PATCH_COPY_BYTES = 3 * 1024 * 1024;
 
+/** Twice the depth of a request body: `managedFields` repeat an object's structure a few levels down. */
+export const MAX_JSON_PATCH_DEPTH = 200;
+
 interface Operation {
   readonly op: 'add' | 'remove' | 'replace' | 'move' | 'copy' | 'test';
   readonly path: string;
@@ -78,7 +81,9 @@ export function applyJsonPatch<T>(current: T, patch: unknown): T {
       const moved = remove(placeOf(whole, from));
       insert(placeOf(whole, path, true), moved);
     } else {
-      const text = stringifyJson(valueAt(placeOf(whole, from)));
+      const source = valueAt(placeOf(whole, from));
+      requireShallow(source);
+      const text = stringifyJson(source);
       copied += text.length;
       if (copied > MAX_JSON_PATCH_COPY_BYTES) {
         throw rejected(new Error(`copies of more than ${MAX_JSON_PATCH_COPY_BYTES} bytes`));
@@ -86,7 +91,18 @@ export function applyJsonPatch<T>(current: T, patch: unknown): T {
       insert(placeOf(whole, path, true), parseJson(text));
     }
   }
+  requireShallow(whole.value);
   return whole.value as T;
+}
+
+/** Operations can nest an object far deeper than a body may be, until no peer could read it without overflowing its stack. */
+function requireShallow(value: unknown): void {
+  let level = [value];
+  for (let depth = 0; level.length > 0; depth++) {
+    if (depth > MAX_JSON_PATCH_DEPTH)
+      throw badRequest(`the patched object is nested deeper than ${MAX_JSON_PATCH_DEPTH} levels`);
+    level = level.filter(isContainer).flatMap((container) => Object.values(container) as unknown[]);
+  }
 }
 
 /** A member of an object, which may lack it, or an index of a list. */

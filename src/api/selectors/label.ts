@@ -2,6 +2,7 @@
  * Label selectors: the textual grammar of kubectl's `-l` and the `LabelSelector` object, compiled to one matcher
  * (apimachinery `pkg/labels`).
  */
+import { ownValue } from '../../base/own-value.js';
 import { badRequest } from '../errors.js';
 import { labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly, LabelSelector } from '../object.js';
@@ -242,7 +243,7 @@ export function labelMatcher(selector: DeepReadonly<LabelSelector> | undefined |
     values: [value],
   }));
   for (const { key, operator, values } of selector.matchExpressions ?? []) {
-    const known = OBJECT_OPERATORS[operator];
+    const known = ownValue(OBJECT_OPERATORS, operator);
     if (known === undefined) throw badRequest(`"${operator}" is not a valid label selector operator`);
     requirements.push({ key, operator: known, values: values ?? [] });
   }

@@ -137,7 +137,7 @@ const localService = (nowMs: number) => ({
 /** A Job's pods are told from others' by a label with the job's uid, unless the user chose a selector himself. */
 function selectOwnPods(job: Job, uid: string, name: string): void {
   const { spec } = job;
-  if (spec === undefined || spec.manualSelector === true) return;
+  if (spec?.template === undefined || spec.manualSelector === true) return;
   const metadata = (spec.template.metadata ??= {});
   metadata.labels = {
     ...metadata.labels,

@@ -1,4 +1,5 @@
 /** Rules of HorizontalPodAutoscaler, in its v2 form. */
+import { ownValue } from '../../base/own-value.js';
 import { pathSegmentName } from '../names.js';
 import { parseQuantity } from '../quantity.js';
 import type {
@@ -117,7 +118,7 @@ function validateMetric(errors: FieldErrors, at: string, spec: Sent<MetricSpec>)
   if (type === '') errors.required(`${at}.type`, 'must specify a metric source type');
   else if (!Object.hasOwn(METRICS, type)) errors.notSupported(`${at}.type`, type, Object.keys(METRICS));
   validateSource(errors, at, spec);
-  const expected = METRICS[type as keyof typeof METRICS] as (typeof SOURCES)[number] | undefined;
+  const expected = ownValue(METRICS, type) as (typeof SOURCES)[number] | undefined;
   if (expected !== undefined && spec[expected] === undefined) {
     errors.required(`${at}.${expected}`, 'must populate information for the given metric source');
   }

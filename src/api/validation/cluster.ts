@@ -1,4 +1,5 @@
 /** Rules of ConfigMaps, Secrets, Namespaces, Nodes and Leases. */
+import { ownValue } from '../../base/own-value.js';
 import { configMapKey, labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import { semanticEqual } from '../strategy/equality.js';
@@ -79,7 +80,7 @@ export function validateSecret(errors: FieldErrors, secret: DeepReadonly<Secret>
     errors.required('data[username]');
     errors.required('data[password]');
   }
-  for (const key of SECRET_KEYS[type] ?? []) {
+  for (const key of ownValue(SECRET_KEYS, type) ?? []) {
     const value = data[key];
     if (value === undefined) errors.required(`data[${key}]`);
     else if (key.startsWith('.docker') && !isJson(value)) {

@@ -1,4 +1,5 @@
 /** Rules of PodDisruptionBudget, PriorityClass and RuntimeClass. */
+import { ownValue } from '../../base/own-value.js';
 import { dns1123Label } from '../names.js';
 import type { RuntimeClass } from '../types/node-v1.js';
 import type { PodDisruptionBudget } from '../types/policy-v1.js';
@@ -31,7 +32,7 @@ const SYSTEM_CLASSES: Readonly<Record<string, number>> = {
 
 /** What is wrong with a class that claims one of the system's names; empty for the system's own. */
 function systemClassError(name: string, { value, globalDefault }: Sent<PriorityClass>): string {
-  const expected = SYSTEM_CLASSES[name];
+  const expected = ownValue(SYSTEM_CLASSES, name);
   if (expected === undefined) return `${name} is not a known system priority class`;
   if (value !== expected) return `value of ${name} PriorityClass must be ${expected}`;
   return globalDefault === true ? `globalDefault of ${name} PriorityClass must be false` : '';

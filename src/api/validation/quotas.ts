@@ -1,4 +1,5 @@
 /** Rules of LimitRange and ResourceQuota. */
+import { ownValue } from '../../base/own-value.js';
 import { qualifiedName } from '../names.js';
 import { parseQuantity, type Quantity } from '../quantity.js';
 import { semanticEqual } from '../strategy/equality.js';
@@ -50,7 +51,7 @@ function validateLimitResource(errors: FieldErrors, field: string, type: string,
 /** Each of `[name, low, high, text]`: an error where the first amount is larger than the second. */
 function compareAmounts(errors: FieldErrors, at: string, name: string, limit: Sent<LimitRangeItem>): void {
   const of = (list: (typeof LISTS)[number]): Quantity | undefined => {
-    const amount = (limit[list] as Amounts)?.[name];
+    const amount = ownValue(limit[list] as Amounts, name);
     return amount === undefined ? undefined : parseQuantity(amount);
   };
   const [max, min, fallback, request, ratio] = LISTS.map(of);

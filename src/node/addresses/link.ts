@@ -39,6 +39,7 @@ export interface Link {
 
 /** An interface in what `ip` says about some. */
 export function linkOf(text: string, device: string): Link {
+  // regex-exempt: the device is one of this machine, and the text is the output of `ip`.
   const at = text.search(new RegExp(`^\\d+: ${device.replaceAll('.', String.raw`\.`)}[@:]`, 'm'));
   const own = at < 0 ? '' : text.slice(at);
   const [flags = ''] = own.split('>');

@@ -8,7 +8,7 @@ import { pathSegment } from '../volumes/safe-paths.js';
 import type { ContainerConfig, Image, Mount } from '../runtime/runtime.js';
 import { NOTE, specHash } from './container-notes.js';
 import { containerResources } from './container-resources.js';
-import { ContainerConfigError, environmentOf, expand, type Environment } from './environment.js';
+import { ContainerConfigError, environmentOf, expand, expandAll, type Environment } from './environment.js';
 import type { Action } from './plan.js';
 import { publicImageId } from '../images/reference.js';
 import { identityOf } from './pod-model.js';
@@ -35,7 +35,6 @@ export async function containerConfig(context: ConfigContext): Promise<Container
   const own = spec.securityContext ?? {};
   verifyNonRoot(pod, spec, image);
   const env = await environmentOf(pod, spec, context.objects, context.facts);
-  const lookup = (name: string) => env.find(([key]) => key === name)?.[1];
   const message = await messageFile(context);
   const fsGroup = pod.spec?.securityContext?.fsGroup;
   const groups = pod.spec?.securityContext?.supplementalGroups ?? [];
@@ -46,8 +45,8 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     attempt: start.attempt,
     imageId: image.id,
     image: spec.image ?? '',
-    command: nonEmpty(spec.command)?.map((word) => expand(word, lookup)),
-    args: nonEmpty(spec.args)?.map((word) => expand(word, lookup)),
+    command: nonEmpty(expandAll(spec.command ?? [], env)),
+    args: nonEmpty(expandAll(spec.args ?? [], env)),
     workingDir: spec.workingDir || undefined,
     env,
     mounts: [...(await mountsOf(context, env)), message.mount],

@@ -1,4 +1,5 @@
 /** The environment of a container: service variables, `envFrom`, `env` with its sources and `$(VAR)` expansion. */
+import { ownValue } from '../../base/own-value.js';
 import type { Container, EnvVar, Pod, Service } from '../../api/types/core-v1.js';
 import { podField, resourceField, type DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
@@ -66,7 +67,7 @@ async function valueFrom({ valueFrom: from }: EnvVar, context: Context): Promise
   if (from?.configMapKeyRef) {
     const { name = '', key, optional } = from.configMapKeyRef;
     const map = await objects.configMap(namespace, name);
-    const value = map?.data?.[key];
+    const value = ownValue(map?.data, key);
     if (value !== undefined || optional === true) return value;
     throw new ContainerConfigError(
       map ? `couldn't find key ${key} in ConfigMap ${namespace}/${name}` : `configmap "${name}" not found`,
@@ -75,7 +76,7 @@ async function valueFrom({ valueFrom: from }: EnvVar, context: Context): Promise
   if (from?.secretKeyRef) {
     const { name = '', key, optional } = from.secretKeyRef;
     const secret = await objects.secret(namespace, name);
-    const value = secret?.data?.[key];
+    const value = ownValue(secret?.data, key);
     if (value !== undefined) return decoded(value);
     if (optional === true) return undefined;
     throw new ContainerConfigError(

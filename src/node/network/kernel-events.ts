@@ -28,6 +28,7 @@ export const ADDRESSES_AND_ROUTES: EventSource<'address' | 'route-lost'> = {
 /** Of iptables' nf_tables kind; the other tells nobody. It gives up when very much happens at once. */
 export const RULES: EventSource<'rules-lost'> = {
   argv: ['stdbuf', '-oL', 'xtables-monitor', '--event'],
+  // regex-exempt: one iptables rule, which only root can write.
   changeOf: (line) => (/ -D (PREROUTING|INPUT|FORWARD) .*-j (KUBE|SKEIN)-/.test(line) ? 'rules-lost' : undefined),
   missed: 'rules-lost',
 };

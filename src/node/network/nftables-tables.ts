@@ -42,6 +42,7 @@ function opens(rules: readonly string[], needed: string): boolean {
   return rules.some((rule) => {
     // Whoever is let in altogether.
     if (/^\s*(ip saddr \S+|iif(name)? "(?!lo")\S+) accept$/.test(rule)) return true;
+    // regex-exempt: one nftables rule, which only root can write.
     const [, of, ports = ''] = /\b(tcp|udp|th) dport (\{[^}]*\}|\S+)/.exec(rule) ?? [];
     if (of !== protocol && of !== 'th') return false;
     return ports

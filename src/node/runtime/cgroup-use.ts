@@ -60,6 +60,7 @@ const disksOf = (text: string, nameOf: (numbers: string) => string): DiskUse[] =
 /** Of version 1: `8:0 Read 1` in one file for bytes and one for operations. */
 function throttledDisks(bytes: string, operations: string, nameOf: (numbers: string) => string): DiskUse[] {
   const figure = (text: string, numbers: string, kind: string) =>
+    // regex-exempt: made of device numbers and constants.
     Number(new RegExp(`^${numbers} ${kind} (\\d+)$`, 'm').exec(text)?.[1] ?? 0);
   return [...bytes.matchAll(/^(\d+:\d+) Read /gm)].map(([, numbers = '']) => ({
     device: nameOf(numbers),

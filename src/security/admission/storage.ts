@@ -1,4 +1,5 @@
 /** DefaultStorageClass, StorageObjectInUseProtection and PersistentVolumeClaimResize. */
+import { ownValue } from '../../base/own-value.js';
 import { forbidden } from '../../api/errors.js';
 import { amountsOf } from '../../api/quota/amounts.js';
 import { namesStorageClass, storageClassOf } from '../../api/quota/usage.js';
@@ -35,7 +36,7 @@ const PROTECTION: Readonly<Record<string, string>> = {
 /** Volumes and claims stay while they are used; their controllers take the finalizers away. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: 'StorageObjectInUseProtection',
-  handles: (attributes) => isCreation(attributes) && PROTECTION[attributes.resource] !== undefined,
+  handles: (attributes) => isCreation(attributes) && ownValue(PROTECTION, attributes.resource) !== undefined,
   admit({ object, resource }) {
     const finalizer = PROTECTION[resource];
     if (object === undefined || finalizer === undefined) return;

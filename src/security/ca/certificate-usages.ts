@@ -1,6 +1,7 @@
 /** The names that Kubernetes gives to the uses of a certificate (`certificates.k8s.io/v1 KeyUsage`), as X.509 extensions. */
 import { ExtendedKeyUsage, ExtendedKeyUsageExtension, KeyUsageFlags, KeyUsagesExtension } from '@peculiar/x509';
 import type { Extension } from '@peculiar/x509';
+import { ownValue } from '../../base/own-value.js';
 
 const KEY_USAGES: Readonly<Record<string, KeyUsageFlags>> = {
   signing: KeyUsageFlags.digitalSignature,
@@ -36,7 +37,7 @@ export function usageExtensions(usages: readonly string[]): Extension[] {
   let flags = 0;
   const extended = new Set<string>();
   for (const usage of usages) {
-    const [flag, identifier] = [KEY_USAGES[usage], EXTENDED_USAGES[usage]];
+    const [flag, identifier] = [ownValue(KEY_USAGES, usage), ownValue(EXTENDED_USAGES, usage)];
     if (flag !== undefined) flags |= flag;
     else if (identifier !== undefined) extended.add(identifier);
     else throw new Error(`unrecognized usage values: ${JSON.stringify(usage)}`);

@@ -123,6 +123,7 @@ async function readAll(dir: string, summaryText: string): Promise<NodeIdentity> 
 }
 
 function pemBlock(text: string, label: string): string {
+  // regex-exempt: the labels are constants, and the file is this agent's own.
   const block = new RegExp(`-----BEGIN ${label}-----[^-]+-----END ${label}-----`).exec(text)?.[0];
   if (!block) throw new Error(`${NODE_FILE} holds no ${label.toLowerCase()}`);
   return block;

@@ -372,6 +372,34 @@ describe('custom resources over HTTP', function () {
     assert.deepEqual(table.body.rows[0].cells, ['a', MAX]);
   });
 
+  it('refuses patches that add up to an object beyond the size or depth of a request', async () => {
+    const { path, object } = await define([
+      version('v1', { type: 'object', 'x-kubernetes-preserve-unknown-fields': true }),
+    ]);
+    const patch = (type: string, body: unknown) =>
+      ask('PATCH', `${path('v1')}/a`, body, { 'content-type': `application/${type}-patch+json` });
+    await ask('POST', path('v1'), object('a', { a: {} }));
+    const doubling = Array.from({ length: 14 }, (_, i) => ({
+      op: 'copy',
+      from: '/spec/a',
+      path: `/spec${'/a'.repeat(2 ** i + 1)}`,
+    }));
+    assert.match((await patch('json', doubling)).body.message, /nested deeper than 200 levels/);
+    const text = 'x'.repeat(2 << 20);
+    assert.equal((await patch('merge', { spec: { b: text } })).code, 200);
+    assert.equal((await patch('merge', { spec: { c: text } })).code, 413);
+  });
+
+  it('answers 422 for a pod without containers or with a volume without a name', async () => {
+    const create = async (spec: object) => {
+      const { code, body } = await ask('POST', '/api/v1/namespaces/default/pods', { metadata: { name: 'p' }, spec });
+      return `${code} ${body.details.causes[0].field}`;
+    };
+    assert.equal(await create({ restartPolicy: 'Never' }), '422 spec.containers');
+    const containers = [{ name: 'c', image: 'i:1' }];
+    assert.equal(await create({ containers, volumes: [{ emptyDir: {} }] }), '422 spec.volumes[0].name');
+  });
+
   it('scales an object that has no replicas yet', async () => {
     const scale = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
     const spec = { type: 'object', properties: { replicas: { type: 'integer' } } };

@@ -1,13 +1,15 @@
 /**
  * Fuzzing with fast-check: inputs are grown from valid ones by mutation, and from nothing. The seed is fixed, so that a run can be
- * repeated; `FUZZ_SEED` and `FUZZ_RUNS` widen the search, and what it finds goes into the `examples` of the test.
+ * repeated; `SKEIN_PROPERTY_SEED` and `SKEIN_FUZZ_SCALE` widen the search, and what it finds goes into the `examples` of the test.
  */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { ApiError } from '../../../src/api/errors.js';
 
-const SEED = Number(process.env['FUZZ_SEED'] ?? 20_261_121);
-const RUNS = Number(process.env['FUZZ_RUNS'] ?? 400);
+export const FUZZ_SEED = Number(process.env['SKEIN_PROPERTY_SEED'] ?? process.env['FUZZ_SEED'] ?? 20_261_121);
+/** How many times the cases of CI every fuzzer tries: `scripts/soak --fuzz N`. */
+export const FUZZ_SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
+const RUNS = Number(process.env['FUZZ_RUNS'] ?? Math.ceil(400 * FUZZ_SCALE));
 /** What one input may take at most, in milliseconds: a hang, not slowness, on a busy machine. */
 const PATIENCE_MS = 5_000;
 
@@ -20,7 +22,7 @@ export function fuzz<T>(arbitrary: fc.Arbitrary<T>, property: (input: T) => void
       const tookMs = performance.now() - beganMs;
       assert.ok(tookMs < PATIENCE_MS, `took ${tookMs.toFixed(0)} ms`);
     }),
-    { seed: SEED, numRuns: RUNS, examples: examples.map((example): [T] => [example]) },
+    { seed: FUZZ_SEED, numRuns: RUNS, examples: examples.map((example): [T] => [example]) },
   );
 }
 
@@ -29,7 +31,7 @@ export async function fuzzAsync<T>(
   property: (input: T) => Promise<void>,
   runs = RUNS,
 ): Promise<void> {
-  await fc.assert(fc.asyncProperty(arbitrary, property), { seed: SEED, numRuns: runs });
+  await fc.assert(fc.asyncProperty(arbitrary, property), { seed: FUZZ_SEED, numRuns: runs });
 }
 
 /** Input that is refused must be refused as a client's mistake. */

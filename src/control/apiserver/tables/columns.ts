@@ -1,4 +1,5 @@
 /** The columns of built-in resources, by `group/resource`; the name comes first everywhere. */
+import { ownValue } from '../../../base/own-value.js';
 import type { KubeObject } from '../../../api/object.js';
 import type * as apps from '../../../api/types/apps-v1.js';
 import type * as autoscaling from '../../../api/types/autoscaling-v2.js';
@@ -135,7 +136,7 @@ const ACCESS: Readonly<Record<string, string>> = {
   ReadWriteOncePod: 'RWOP',
 };
 const accessText = (modes: readonly string[] | undefined) =>
-  (modes ?? []).map((mode) => ACCESS[mode] ?? mode).join(',');
+  (modes ?? []).map((mode) => ownValue(ACCESS, mode) ?? mode).join(',');
 function eventSource({ source, reportingComponent }: core.Event): string {
   const component = source?.component || reportingComponent || '';
   return source?.host ? `${component}, ${source.host}` : component;

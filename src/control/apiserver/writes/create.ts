@@ -7,6 +7,7 @@ import { warningsFor } from '../../../api/warnings/warnings.js';
 import { applyDefaults } from '../../../api/defaults/defaults.js';
 import { generatedName, prepareForCreate } from '../../../api/strategy/strategy.js';
 import { validateCreate } from '../../../api/validation/validate.js';
+import { beforeValidation } from './before-validation.js';
 import { attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
 import { managersOfNew, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
@@ -68,8 +69,9 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   const attributes = attributesOf(context, 'CREATE', name, object, undefined);
   ensureSystemNamespace(context);
   try {
-    deps.admission.admit(attributes, context.lookups);
-    const errors = validateCreate(info, object);
+    const validate = () => validateCreate(info, object);
+    beforeValidation(info, object, validate, () => deps.admission.admit(attributes, context.lookups));
+    const errors = validate();
     if (errors.length > 0) throw invalid(info, name, errors);
     deps.admission.validate(attributes, context.lookups);
   } catch (error) {

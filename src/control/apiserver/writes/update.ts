@@ -1,7 +1,8 @@
 /** PUT and PATCH, of objects and of their `status`, `scale`, `finalize` and other object-shaped subresources. */
+import { beforeValidation } from './before-validation.js';
 import { stringifyJson } from '../../../base/json.js';
 import { sameJson } from '../../../base/same-json.js';
-import { parseJsonBody, parseYamlBody } from '../../../api/body.js';
+import { DEFAULT_BODY_LIMITS, parseJsonBody, parseYamlBody } from '../../../api/body.js';
 import {
   ApiError,
   badRequest,
@@ -11,6 +12,7 @@ import {
   notFound,
   OPTIMISTIC_LOCK_TEXT,
   unsupportedMediaType,
+  tooLarge,
 } from '../../../api/errors.js';
 import { sameButTimes, type Managers } from '../../../api/apply/managers.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -82,6 +84,15 @@ function checkPreconditions({ info, request }: WriteContext, next: KubeObject, p
   }
 }
 
+/** Patches must not add up to an object that no request could carry. One that is larger already may still shrink or be deleted. */
+function checkGrowth({ request, deps }: WriteContext, next: KubeObject, present: KubeObject): void {
+  if (request.verb !== 'patch' || request.body === undefined) return;
+  const { maxBytes } = deps.bodyLimits ?? DEFAULT_BODY_LIMITS;
+  const sizeOf = (object: KubeObject) => JSON.stringify(withoutBookkeeping(object)).length;
+  const size = sizeOf(next);
+  if (size > maxBytes && size > sizeOf(present)) throw tooLarge(maxBytes);
+}
+
 const withoutBookkeeping = (object: KubeObject) => ({
   ...object,
   metadata: { ...object.metadata, resourceVersion: undefined, managedFields: undefined },
@@ -113,12 +124,14 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   }
   setManagers(prepared, managers);
   const attributes = attributesOf(context, 'UPDATE', request.name, prepared, present);
-  deps.admission.admit(attributes, context.lookups);
-  const errors = validateUpdate(info, prepared, before, request.subresource);
+  const validate = () => validateUpdate(info, prepared, before, request.subresource);
+  beforeValidation(info, prepared, validate, () => deps.admission.admit(attributes, context.lookups));
+  const errors = validate();
   if (errors.length > 0) throw invalid(info, request.name, errors);
   deps.admission.validate(attributes, context.lookups);
   if (request.subresource === '') context.warnings.push(...warningsFor(info, prepared, present));
   if (isNothingNew(prepared, present)) return present;
+  checkGrowth(context, prepared, present);
   if (request.dryRun) {
     return { ...prepared, metadata: { ...prepared.metadata, resourceVersion: present.metadata.resourceVersion ?? '' } };
   }

@@ -1,4 +1,5 @@
 /** The APIService objects of what this server serves itself (kube-aggregator's autoregistration). */
+import { ownValue } from '../../../base/own-value.js';
 import type { APIService } from '../../../api/types/apiregistration-v1.js';
 
 export interface GroupVersion {
@@ -50,7 +51,7 @@ export function localApiService({ group, version }: GroupVersion, custom: boolea
     spec: {
       ...(group === '' ? {} : { group }),
       version,
-      groupPriorityMinimum: (custom ? undefined : GROUP_PRIORITY[group]) ?? OTHER_GROUP,
+      groupPriorityMinimum: (custom ? undefined : ownValue(GROUP_PRIORITY, group)) ?? OTHER_GROUP,
       versionPriority,
     },
   };

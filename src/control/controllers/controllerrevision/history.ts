@@ -2,6 +2,7 @@
  * The ControllerRevisions of an object with a pod template: one for each template it had, numbered in the order in which they
  * were last the newest. A template that comes back gets its old revision, with a new number. Used by StatefulSets and DaemonSets.
  */
+import { sameJson } from '../../../base/same-json.js';
 import { exactInteger, jsonInteger } from '../../../base/json.js';
 import { compareText } from '../../../base/text-order.js';
 import { conflict, isAlreadyExists, isNotFound } from '../../../api/errors.js';
@@ -44,7 +45,9 @@ export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
 
 /** Also of a revision that another release wrote in another form. */
 const isOf = (revision: ControllerRevision, template: PodTemplateSpec | undefined) =>
-  sameTemplate(templateOf(revision), template);
+  sameTemplate(templateOf(revision), template) ||
+  // An invalid template may not read back as it was. It would count as a hash collision, and get a new revision, for ever.
+  sameJson(revision.data, dataOf(template));
 
 /** Oldest first; ties by age and name, so that the order is the same on every peer. */
 export function byNumber(a: ControllerRevision, b: ControllerRevision): number {

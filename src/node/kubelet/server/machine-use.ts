@@ -13,7 +13,8 @@ const NANOSECONDS_PER_TICK = 10_000_000;
 
 /** Undefined where the texts are not those of Linux. */
 export function machineUseIn(stat: string, meminfo: string): MachineUse | undefined {
-  const ticks = /^cpu +([\d ]+)$/m.exec(stat)?.[1]?.trim().split(' ').map(Number);
+  const ticks = /^cpu ([\d ]+)$/m.exec(stat)?.[1]?.trim().split(' ').map(Number);
+  // regex-exempt: the names are constants, and the text is the kernel's.
   const kibibytes = (name: string) => Number(new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(meminfo)?.[1] ?? Number.NaN);
   const used = kibibytes('MemTotal') - kibibytes('MemAvailable');
   if (ticks === undefined || Number.isNaN(used)) return undefined;

@@ -3,6 +3,7 @@
  * that is not allowed fails with EPERM. A call that is newer than these lists fails with ENOSYS, so that C libraries fall back to an older one.
  */
 import { release } from 'node:os';
+import { ownValue } from '../../../base/own-value.js';
 
 export interface SeccompRule {
   readonly names: readonly string[];
@@ -113,7 +114,7 @@ const when = (rule: SeccompRule, op: string, value: number, valueTwo?: number): 
 
 export function defaultProfile(capabilities: readonly string[], arch: string = process.arch): SeccompProfile {
   const own = BY_PROCESSOR[arch];
-  const granted = capabilities.flatMap((name) => BY_CAPABILITY[name] ?? []);
+  const granted = capabilities.flatMap((name) => ownValue(BY_CAPABILITY, name) ?? []);
   // clone3 is left to fail with ENOSYS: C libraries then use clone, whose flags a filter can read.
   const decided = new Set([...granted.flatMap(words), 'clone', 'clone3']);
   const denied = new Set([NEVER, ...Object.values(BY_CAPABILITY)].flatMap(words).filter((name) => !decided.has(name)));

@@ -171,13 +171,15 @@ const isAlive = async (pid: number) => {
 };
 
 /** What runc and crun call a container's first process before it becomes one. */
+// regex-exempt: it is given the first 4,096 characters of a command line.
 const ENGINE_PROCESS = /^\S*(?:runc\0init|crun\0(?:\S*\0)?create)\0/;
 
 /** Whether a container's first process still waits. While it becomes another program it has no command line, or the engine's. */
 export async function isWaiting(pid: number, clock: Clock): Promise<boolean> {
   for (;;) {
     const command = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-    if (command !== '' && !ENGINE_PROCESS.test(command)) return command.startsWith(`${START_TARGET}/${PROGRAM}\0`);
+    if (command !== '' && !ENGINE_PROCESS.test(command.slice(0, 4096)))
+      return command.startsWith(`${START_TARGET}/${PROGRAM}\0`);
     if (!(await isAlive(pid))) return false;
     await clock.sleep(LOOK_MS);
   }

@@ -72,6 +72,13 @@ describe('StatefulSet controller', () => {
     assert.ok(!actions.some(({ type }) => type === 'delete'), 'the update waits for the higher ordinals');
   });
 
+  it('makes one revision for a stored template that has no pod spec', async () => {
+    await h.client.create(STATEFULSETS, statefulSet(0, { template: { metadata: template().metadata } }));
+    await h.clock.advance(50);
+    assert.equal(revisionsOf(h).length, 1);
+    assert.equal((await setOf(h)).status?.collisionCount, 0);
+  });
+
   it('makes members one by one, each with its identity, and goes down in reverse', async () => {
     await h.client.create(STATEFULSETS, statefulSet(3));
     await h.clock.advance(50);
