@@ -9,7 +9,7 @@ import { Membership } from '../p2p/membership.js';
 import { PeerExchange } from '../p2p/peer-exchange.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
-import { judgeHello, membershipHello } from '../security/ca/hello.js';
+import { verifyHello, membershipHello } from '../security/ca/hello.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import { fileAddressBook } from '../p2p/address-book.js';
 import type { ComponentBase } from './base.js';
@@ -74,7 +74,7 @@ export function createMesh(
     admission: {
       hello: (self) => membershipHello(identity, self.addresses, gate.own),
       admit: (peerId, hello) => {
-        const verdict = judgeHello(identity, peerId, hello, base.clock.nowMs());
+        const verdict = verifyHello(identity, peerId, hello, base.clock.nowMs());
         if (!verdict.ok) return verdict;
         const { nodeName: name, addresses, formats, witness } = verdict;
         const peer = { id: peerId as PeerId, name, addresses, formats, ...(witness ? { witness } : {}) };

@@ -10,7 +10,7 @@ import { KernelEvents, RULES } from '../node/network/kernel-events.js';
 import { NetlinkRelay } from '../node/network/netlink/relay.js';
 import { NodeNetwork } from '../node/network/network.js';
 import { createProxy } from '../node/proxy/proxy.js';
-import { SignOfLife } from '../node/proxy/sign-of-life.js';
+import { DnsHeartbeat } from '../node/proxy/dns-heartbeat.js';
 import { runsPods } from './config.js';
 import { dnsIp } from './identity.js';
 import { machinePorts } from './machine-ports.js';
@@ -43,9 +43,9 @@ export function createNodeNetworking(
 ): NodeNetworking {
   const { config, nodeName, address } = settings;
   const resolver = new MachineResolver(deps.clock);
-  const signOfLife = new SignOfLife({ ...deps, command: launchedCommand }, dnsIp(settings.serviceCidr));
+  const heartbeat = new DnsHeartbeat({ ...deps, command: launchedCommand }, dnsIp(settings.serviceCidr));
   const dns = new NodeDns(
-    { ...deps, signOfLife },
+    { ...deps, heartbeat },
     {
       nodeName,
       clusterDomain: config.clusterDomain,
@@ -89,7 +89,7 @@ export function createNodeNetworking(
       ipv6: settings.ipv6,
       rules: ruleEvents,
       place: address,
-      signOfLife,
+      heartbeat,
       nodes,
       recorder,
       ingressPorts: servedPorts,

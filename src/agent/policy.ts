@@ -55,7 +55,7 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
     handler: announcementHandler((pod, addresses) => enforcer.ready(pod, addresses)),
     async ready(pod, addresses) {
       await enforcer.ready(pod, addresses);
-      const nodes = [...enforcer.concerned(pod)].filter(isNodeReady).slice(0, MAX_ANNOUNCEMENTS);
+      const nodes = [...enforcer.affected(pod)].filter(isNodeReady).slice(0, MAX_ANNOUNCEMENTS);
       await announce({ post: postTo(deps), log: deps.log }, nodes, { pod, addresses });
     },
   };

@@ -28,11 +28,11 @@ export async function enrolWitness(
   addresses: readonly string[],
 ): Promise<MeshEnrolment> {
   if (await hasIdentity(dataDir)) {
-    throw new Error(`${dataDir} belongs to a peer that is no witness: empty it, or name another with --data-dir`);
+    throw new Error(`${dataDir} belongs to a full peer, not a witness: empty it, or name another with --data-dir`);
   }
   const present = await load(dataDir);
   if (present) return { identity: present, peers: [] };
-  if (token === undefined) throw new Error('a witness joins a cluster that is there: it needs --join TOKEN');
+  if (token === undefined) throw new Error('a witness joins an existing cluster: it needs --join TOKEN');
   // What only a first start needs is not kept in memory by the others.
   const [{ joinAsWitness }, { newPeerKey, peerIdOf }] = await Promise.all([
     import('../../security/ca/join-client.js'),

@@ -62,7 +62,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
       network: witnessNetwork(createPeerNetwork(transport, membership)),
       policies: witnessPolicies(),
       executor: () => {
-        throw new Error('a witness orders nothing');
+        throw new Error('a witness cannot be the sequencer');
       },
     },
     { ...replicaSettings({ ...config, ...FRUGAL }, false), logFrames: LOG_FRAMES, replies: REPLIES, packs: true },

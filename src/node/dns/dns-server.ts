@@ -145,7 +145,7 @@ export class DnsServer implements Service {
       this.requests.inc({ source, rcode: String((reply[3] ?? 0) & 0xf) });
       return reply;
     } catch (error) {
-      this.deps.log.error('DNS question not answered', { name: query.question.name, error: errorText(error) });
+      this.deps.log.error('DNS query failed', { name: query.question.name, error: errorText(error) });
       return encodeError(query, RCODE.SERVFAIL);
     }
   }

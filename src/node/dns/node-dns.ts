@@ -13,7 +13,7 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Controller } from '../../client/controller.js';
 import { DnsServer } from './dns-server.js';
-import { SERVED_BY_AGENTS, type SignOfLife } from '../proxy/sign-of-life.js';
+import { SERVED_BY_AGENTS, type DnsHeartbeat } from '../proxy/dns-heartbeat.js';
 
 interface Deps {
   readonly client: Client;
@@ -21,7 +21,7 @@ interface Deps {
   readonly random: Random;
   readonly log: Logger;
   readonly metrics: Metrics;
-  readonly signOfLife: Pick<SignOfLife, 'begin' | 'end'>;
+  readonly heartbeat: Pick<DnsHeartbeat, 'begin' | 'end'>;
 }
 
 const PORT = 53;
@@ -57,7 +57,7 @@ export class NodeDns implements Service {
 
   async stop(): Promise<void> {
     await this.controller.stop();
-    this.deps.signOfLife.end();
+    this.deps.heartbeat.end();
     await this.server?.stop();
     this.server = undefined;
   }
@@ -73,7 +73,7 @@ export class NodeDns implements Service {
       });
       await server.start();
       this.server = server;
-      void server.synced.then(() => (this.server === server ? this.deps.signOfLife.begin() : undefined));
+      void server.synced.then(() => (this.server === server ? this.deps.heartbeat.begin() : undefined));
     }
     await this.publish(gateway);
   }

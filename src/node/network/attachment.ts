@@ -53,7 +53,7 @@ export async function attachSandbox(
   try {
     await (netlink ? attachByNetlink(netlink, veth, to) : attachByPrograms(command, veth, to));
   } catch (error) {
-    log.info('a pod is connected by a second try', { sandbox: sandboxId, error: errorText(error) });
+    log.info('retrying to attach a pod to the network', { sandbox: sandboxId, error: errorText(error) });
     // Left over from an attempt that was cut short, or from a sandbox process that is gone.
     await detachSandbox(command, sandboxId);
     await attachByPrograms(command, veth, to);

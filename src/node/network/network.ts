@@ -164,7 +164,9 @@ export class NodeNetwork implements Service {
     try {
       this.netlink = await this.deps.openNetlink?.(join(this.options.stateDir, RELAY_FILE));
     } catch (error) {
-      this.deps.log.info('pods are connected by `ip`, which takes longer', { reason: errorText(error) });
+      this.deps.log.info('the netlink relay is unavailable: attaching pods with `ip`, which is slower', {
+        reason: errorText(error),
+      });
     }
     this.identity = await this.remembered();
     const wake = () => this.controller.queue.add(KEY);
@@ -379,7 +381,7 @@ export class NodeNetwork implements Service {
       return podCIDR && address ? { podCIDR, address, ...(ipv6 ? { ipv6 } : {}) } : undefined;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
-        this.deps.log.warn('the remembered pod CIDR is unreadable and is ignored', { error: errorText(error) });
+        this.deps.log.warn('the saved pod CIDR is unreadable and is ignored', { error: errorText(error) });
       }
       return undefined;
     }

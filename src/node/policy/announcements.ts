@@ -31,7 +31,7 @@ export async function announce(
         if (status !== 204) throw new Error(`it answers ${status}`);
       } catch (error) {
         const { namespace, name } = announcement.pod;
-        log.info('a node may not know a new pod yet', { node, pod: `${namespace}/${name}`, error: errorText(error) });
+        log.info('cannot announce a new pod to a node', { node, pod: `${namespace}/${name}`, error: errorText(error) });
       }
     }),
   );

@@ -10,7 +10,7 @@ import { rangesOf } from './networks.js';
 import { matcherOf, type NamedPort, type PodDirectory, type PolicyPod } from './pod-directory.js';
 import { portsOf, resolvePorts } from './ports.js';
 import { digest, EVERY, nameOf, selectedPods, type Selection } from './selection.js';
-import { familyOf, type Allowance, type Chain, type Direction, type Family, type Peer } from './table.js';
+import { familyOf, type AllowRule, type Chain, type Direction, type Family, type Peer } from './table.js';
 
 export interface PolicyRules {
   readonly chains: ReadonlyMap<string, Chain>;
@@ -53,7 +53,7 @@ export function compileRules(
       const allowances = new Map(parts.flatMap((part) => [...part.allowances]));
       const texts = [...allowances.keys()].toSorted();
       name = `${direction === 'ingress' ? 'in' : 'out'}${family}-${digest(texts.join('\n'))}`;
-      chains.set(name, { family, direction, allowances: texts.map((text) => allowances.get(text) as Allowance) });
+      chains.set(name, { family, direction, allowances: texts.map((text) => allowances.get(text) as AllowRule) });
       for (const part of parts) for (const [set, selection] of part.selections) selections.set(set, selection);
     }
     known.set(key, name);
@@ -91,7 +91,7 @@ export function rulesOf({ spec }: NetworkPolicy, direction: Direction): readonly
 /** What one policy adds to a chain. */
 interface Part {
   /** By their text: rules that say the same are one. */
-  readonly allowances: ReadonlyMap<string, Allowance>;
+  readonly allowances: ReadonlyMap<string, AllowRule>;
   readonly selections: ReadonlyMap<string, Selection>;
 }
 
@@ -117,7 +117,7 @@ function compilePart(policy: NetworkPolicy, direction: Direction, family: Family
     selections.set(name, selection);
     return name;
   };
-  const allowances = rulesOf(policy, direction).flatMap(({ peers, ports }): readonly Allowance[] => {
+  const allowances = rulesOf(policy, direction).flatMap(({ peers, ports }): readonly AllowRule[] => {
     const selected = peers
       .filter(({ ipBlock }) => !ipBlock)
       .map((peer) => selectedPods(peer, policy.metadata.namespace ?? ''));

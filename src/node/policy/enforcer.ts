@@ -23,12 +23,12 @@ import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { Informer } from '../../client/informer.js';
 import { ProblemReporter, type ProblemReporterDeps } from '../../client/problem-reporter.js';
 import { compileOnce, PolicyCompiler, type PolicyWorld } from './compiler.js';
-import { concernedNodes } from './concern.js';
+import { affectedNodes } from './affected-nodes.js';
 import { FaultyPolicies } from './faulty-policies.js';
 import { nodeAddressesOf } from './node-addresses.js';
 import { PacketFilter, PacketFilterUnusableError } from './packet-filter.js';
 import { PodDirectory } from './pod-directory.js';
-import { tellUnenforced } from './unenforced.js';
+import { reportUnenforced } from './unenforced.js';
 
 export interface PolicyEnforcerDeps extends ProblemReporterDeps {
   readonly client: Client;
@@ -182,9 +182,9 @@ export class PolicyEnforcer implements Service {
   }
 
   /** Other nodes whose policies let this pod through to or from pods of theirs. To be asked once it is {@link ready}. */
-  concerned({ uid }: PodName): ReadonlySet<string> {
+  affected({ uid }: PodName): ReadonlySet<string> {
     const pod = this.directory.get(uid);
-    return pod ? concernedNodes(this.world(), pod) : new Set();
+    return pod ? affectedNodes(this.world(), pod) : new Set();
   }
 
   private world(): PolicyWorld {
@@ -290,11 +290,11 @@ export class PolicyEnforcer implements Service {
   private async tell(problem: string | undefined): Promise<void> {
     if (this.told && this.told.problem === problem) return;
     try {
-      await tellUnenforced(this.deps, this.options.nodeName, problem);
+      await reportUnenforced(this.deps, this.options.nodeName, problem);
       this.told = { problem };
     } catch (error) {
       if (isNotFound(error)) return;
-      this.deps.log.warn('the node does not show whether policies are enforced', { error: errorText(error) });
+      this.deps.log.warn('cannot update the Node condition for NetworkPolicy enforcement', { error: errorText(error) });
     }
   }
 }

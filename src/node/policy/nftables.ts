@@ -9,7 +9,7 @@
 import type { IpAddress } from '../../base/ip-address.js';
 import { nft, type Nftables } from '../../host/network-languages.js';
 import { EMPTY_TABLE, familyOf } from './table.js';
-import type { AddressSet, Allowance, Chain, Family, Peer, PolicyTable, PortRange } from './table.js';
+import type { AddressSet, AllowRule, Chain, Family, Peer, PolicyTable, PortRange } from './table.js';
 
 export const TABLE = nft`inet skein-policy`;
 
@@ -138,7 +138,7 @@ function rulesOf({ family, direction, allowances }: Chain): Nftables[] {
 
 const portField = (protocol: string) => nft`${nft.identifier(protocol.toLowerCase())} dport`;
 
-function matchOf(allowance: Allowance, peer: Nftables, header: Nftables): Nftables {
+function matchOf(allowance: AllowRule, peer: Nftables, header: Nftables): Nftables {
   if ('endpoints' in allowance) {
     return nft`${header} daddr . ${portField(allowance.protocol)} @${nft.identifier(allowance.endpoints)} `;
   }

@@ -17,7 +17,7 @@ export type PortRange = readonly [from: number, to: number];
 export type Peer = { readonly set: string } | { readonly ranges: readonly Nftables[] } | { readonly anywhere: true };
 
 /** One way for a packet to be let through. */
-export type Allowance =
+export type AllowRule =
   | { readonly peer: Peer; readonly protocol?: Protocol; readonly ports?: readonly PortRange[] }
   /** By a set of addresses each with a port: where ports are named, every pod has its own. */
   | { readonly endpoints: string; readonly protocol: Protocol };
@@ -26,7 +26,7 @@ export interface Chain {
   readonly family: Family;
   readonly direction: Direction;
   /** Nothing else is let through. */
-  readonly allowances: readonly Allowance[];
+  readonly allowances: readonly AllowRule[];
 }
 
 export interface AddressSet {

@@ -17,7 +17,7 @@ export interface UnenforcedDeps {
 }
 
 /** `problem` is undefined when policies are enforced. Does nothing when the node says so already. */
-export async function tellUnenforced(
+export async function reportUnenforced(
   { client, clock, nodeEvent }: UnenforcedDeps,
   nodeName: string,
   problem: string | undefined,

@@ -10,7 +10,7 @@ import { ConntrackCleaner, setConntrackTimeouts, type FlowTargets } from './conn
 import type { Owner, ProxyState } from './model.js';
 import type { Proxier } from './proxier.js';
 import { Rejections } from './rejections.js';
-import type { SignOfLife } from './sign-of-life.js';
+import type { DnsHeartbeat } from './dns-heartbeat.js';
 import {
   fullTransaction,
   partialTransaction,
@@ -27,7 +27,7 @@ export interface IptablesProxierDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   /** By which the kernel knows that this node's agent answers; without it, it is taken to. */
-  readonly signOfLife?: Pick<SignOfLife, 'isKept'> | undefined;
+  readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'> | undefined;
 }
 
 const NEW = '-m conntrack --ctstate NEW';
@@ -106,8 +106,8 @@ export class IptablesProxier implements Proxier {
   }
 
   async sync(state: ProxyState, full: boolean): Promise<void> {
-    if (this.options.standIns === undefined) {
-      this.options = { ...this.options, standIns: (await this.deps.signOfLife?.isKept()) ?? false };
+    if (this.options.fallbacks === undefined) {
+      this.options = { ...this.options, fallbacks: (await this.deps.heartbeat?.isSupported()) ?? false };
     }
     const { rejections, options } = this;
     await rejections.review(state, options, full);

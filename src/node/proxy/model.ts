@@ -21,7 +21,7 @@ import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service, ServicePort } from '../../api/types/core-v1.js';
 import { candidatesOf, choose, isNodeLoopback, type EndpointState, type Report } from './endpoints.js';
-import { SERVED_BY_AGENTS } from './sign-of-life.js';
+import { SERVED_BY_AGENTS } from './dns-heartbeat.js';
 
 export type { EndpointState };
 export type Protocol = 'TCP' | 'UDP' | 'SCTP';
@@ -51,7 +51,7 @@ export interface ServicePortState {
   /** The Service has usable endpoints somewhere, whatever the policy. */
   readonly anyEndpoint: boolean;
   /** Where the local endpoint is this node's agent: agents elsewhere, for while it does not answer. */
-  readonly standIns?: readonly EndpointState[];
+  readonly fallbacks?: readonly EndpointState[];
 }
 
 export interface HostPortState {
@@ -80,7 +80,7 @@ export interface ProxyState {
 }
 
 const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
-const STAND_INS = 3;
+const FALLBACKS = 3;
 const SERVICE_PROXY_NAME = 'service.kubernetes.io/service-proxy-name';
 const HEADLESS = 'service.kubernetes.io/headless';
 const DEFAULT_AFFINITY_SECONDS = 10_800;
@@ -211,7 +211,7 @@ export function servicePorts(
       cluster,
       local,
       anyEndpoint: cluster.length > 0 || local.length > 0,
-      ...(byAgents && local.length > 0 && cluster.length > local.length ? { standIns: neighbours(cluster) } : {}),
+      ...(byAgents && local.length > 0 && cluster.length > local.length ? { fallbacks: neighbours(cluster) } : {}),
     };
   });
 }
@@ -236,17 +236,17 @@ export function healthCheckOf(
 /** The next few after this node, so that each node stands in for as many as any other. */
 function neighbours(cluster: readonly EndpointState[]): EndpointState[] {
   const here = cluster.findIndex(({ local }) => local);
-  return [...cluster.slice(here + 1), ...cluster.slice(0, here)].filter(({ local }) => !local).slice(0, STAND_INS);
+  return [...cluster.slice(here + 1), ...cluster.slice(0, here)].filter(({ local }) => !local).slice(0, FALLBACKS);
 }
 
 /** Where others reach this machine, and the address that it has itself: two where one is mapped to the other (NAT). */
-export interface Place {
+export interface MappedAddress {
   readonly current: string;
   readonly own: string;
 }
 
 /** What is sent to this machine's mapped address arrives at its own. */
-export function atOwnAddress(port: ServicePortState, place: Place): ServicePortState {
+export function atOwnAddress(port: ServicePortState, place: MappedAddress): ServicePortState {
   const [current, own] = [parseAddress(place.current), parseAddress(place.own)];
   if (!current || !own || current === own) return port;
   const also = (ips: readonly IpAddress[]) => (ips.includes(current) && !ips.includes(own) ? [...ips, own] : ips);

@@ -22,10 +22,10 @@ import { ProblemReporter, type Problem, type ProblemReporterDeps } from '../../c
 import { portName, type Reservations } from './claims.js';
 import { HealthServers } from './health-servers.js';
 import { IptablesProxier } from './iptables-proxier.js';
-import type { HealthCheck, Owner, Place } from './model.js';
+import type { HealthCheck, Owner, MappedAddress } from './model.js';
 import { ProgrammingLatency } from './programming-latency.js';
 import type { Proxier } from './proxier.js';
-import type { SignOfLife } from './sign-of-life.js';
+import type { DnsHeartbeat } from './dns-heartbeat.js';
 import { BY_SERVICE, serviceKeyOf, StateTracker, type TrackedState } from './tracker.js';
 import { UserspaceProxier } from './userspace/proxier.js';
 
@@ -38,10 +38,10 @@ export interface ProxyDeps extends ProblemReporterDeps {
   /** The cluster's IPv6, once it has one; without this it never does. */
   readonly ipv6?: { readonly current: ClusterIpv6 | undefined; onChange(listener: () => void): () => void };
   /** Where this machine is; without it the addresses of Services are taken as they are. */
-  readonly place?: Place & { onChange(listener: () => void): () => void };
+  readonly place?: MappedAddress & { onChange(listener: () => void): () => void };
   /** Says at once when others removed rules; without it that is mended at the next interval. */
   readonly rules?: { onChange(listener: () => void): () => void } | undefined;
-  readonly signOfLife?: Pick<SignOfLife, 'isKept'>;
+  readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'>;
   /** All nodes; started and stopped by the caller. Without them no port is reserved at their addresses. */
   readonly nodes?: Informer<Node>;
   /** TCP ports at which this node serves Ingresses and Gateways now. */
@@ -346,7 +346,7 @@ class NodeProxy implements Proxy {
       problem = errorText(error);
     }
     if (problem !== undefined && problem !== this.ipv6Problem) {
-      this.deps.log.warn('Services are not served by IPv6', { reason: problem });
+      this.deps.log.warn('cannot write the IPv6 rules of Services', { reason: problem });
     }
     this.ipv6Problem = problem;
     return state;

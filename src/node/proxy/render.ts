@@ -17,7 +17,7 @@ import { createHash } from 'node:crypto';
 import { hostNetwork, ipFamilyOf, requireNetwork, type IpAddress } from '../../base/ip-address.js';
 import { ipt, iptablesComment as comment, type Iptables } from '../../host/network-languages.js';
 import type { EndpointState, HostPortState, Protocol, ProxyState, ServicePortState } from './model.js';
-import { WHILE_ANSWERED } from './sign-of-life.js';
+import { WHILE_AGENT_ALIVE } from './dns-heartbeat.js';
 
 export interface RenderOptions {
   /** All pods; traffic to a cluster IP from elsewhere is masqueraded. Empty: nothing is. */
@@ -30,8 +30,8 @@ export interface RenderOptions {
   readonly localhostNodePorts: boolean;
   /** For ip6tables: there NodePorts never answer on loopback. IPv4 unless told. */
   readonly ipv6?: boolean;
-  /** The kernel knows whether this node's agent answers ({@link WHILE_ANSWERED}). */
-  readonly standIns?: boolean;
+  /** The kernel knows whether this node's agent answers ({@link WHILE_AGENT_ALIVE}). */
+  readonly fallbacks?: boolean;
 }
 
 /** The nat chains of one Service port: chain name to its rules. */
@@ -122,13 +122,13 @@ export function renderBlock(port: ServicePortState, options: RenderOptions): Blo
     }
     block.set(chain.service, [...rules, ...spread(port, port.cluster)]);
   }
-  const standIns = options.standIns ? (port.standIns ?? []) : [];
+  const fallbacks = options.fallbacks ? (port.fallbacks ?? []) : [];
   if (usesLocalChain(port)) {
     block.set(
       chain.local,
-      standIns.length === 0
+      fallbacks.length === 0
         ? spread(port, port.local)
-        : [...port.local.map((at) => lead(port, at, WHILE_ANSWERED)), ...spread(port, standIns)],
+        : [...port.local.map((at) => lead(port, at, WHILE_AGENT_ALIVE)), ...spread(port, fallbacks)],
     );
   }
   if (external) block.set(chain.external, externalRules(port, options));
@@ -140,7 +140,7 @@ export function renderBlock(port: ServicePortState, options: RenderOptions): Blo
     rules.push(ipt`${comment(`other traffic to ${port.name} will be dropped by KUBE-PROXY-FIREWALL`)}`);
     block.set(chain.firewall, rules);
   }
-  for (const endpoint of [...usedEndpoints(port), ...standIns]) {
+  for (const endpoint of [...usedEndpoints(port), ...fallbacks]) {
     block.set(chain.endpoint(endpoint), endpointRules(port, endpoint));
   }
   return block;

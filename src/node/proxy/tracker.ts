@@ -17,7 +17,7 @@ import {
   servicePorts,
   type HealthCheck,
   type HostPortState,
-  type Place,
+  type MappedAddress,
   type ProxyState,
   type ServicePortState,
 } from './model.js';
@@ -61,7 +61,7 @@ export class StateTracker {
     private readonly nodeName: string,
     private readonly family: IpFamily = 'IPv4',
     /** Where this machine is; mark all when it changes. */
-    private readonly place?: Place,
+    private readonly place?: MappedAddress,
   ) {}
 
   /** Bounded by the number of Services. */

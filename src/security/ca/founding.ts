@@ -103,4 +103,4 @@ export async function renewCertificate(
   return { ...identity, certPem, keyPem };
 }
 
-export { judgeHello, membershipHello, type PeerFormats } from './hello.js';
+export { verifyHello, membershipHello, type PeerFormats } from './hello.js';

@@ -28,7 +28,7 @@ export function membershipHello(
 }
 
 /** Judges a hello of a peer whose id the connection has proved. */
-export function judgeHello(
+export function verifyHello(
   identity: Pick<NodeIdentity, 'clusterId' | 'caCertPem'>,
   peerId: string,
   hello: Uint8Array,

@@ -115,7 +115,7 @@ export function parseWitnessReply(status: number, body: Uint8Array): WitnessRepl
   if (status === 200 && typeof fields?.['prologue'] === 'string' && typeof fields['membership'] === 'string')
     return fields as unknown as WitnessReply;
   if (status === 404)
-    throw new JoinError('failed', 'the build of that peer knows no witnesses: upgrade all peers first');
+    throw new JoinError('failed', 'the release of that peer does not support witnesses: upgrade all peers first');
   throw refusalIn(status, fields);
 }
 

@@ -168,7 +168,7 @@ export class PolicyLab {
     const named = { namespace, name, uid: pod.metadata.uid ?? '' };
     const own = this.enforcers[node - 1];
     await own?.ready(named, addresses);
-    for (const other of own?.concerned(named) ?? [])
+    for (const other of own?.affected(named) ?? [])
       await this.enforcers[Number(other.slice(1)) - 1]?.ready(named, addresses);
     const end = new EndPoint(addresses, place, []);
     this.ends.set(`${namespace}/${name}`, end);

@@ -22,7 +22,11 @@ describe("scrubbing a witness's store", () => {
   async function opened<T>(use: (disk: LevelDisk) => Promise<T>): Promise<T> {
     const disk = new LevelDisk(path);
     await disk.open();
-    return use(disk).finally(() => disk.close());
+    try {
+      return await use(disk);
+    } finally {
+      await disk.close();
+    }
   }
   const write = (...records: ReturnType<typeof record>[]) => opened((disk) => disk.write(records, { sync: true }));
   const stored = (key: string) => opened(async (disk) => unseal((await disk.get(`o/${key}`)) ?? assert.fail(key)));

@@ -13,7 +13,7 @@ import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { FakeRuntime } from '../../../src/node/runtime/fake/fake-runtime.js';
 import type { ContainerConfig, SandboxConfig } from '../../../src/node/runtime/runtime.js';
-import { judgeHello, membershipHello } from '../../../src/security/ca/founding.js';
+import { verifyHello, membershipHello } from '../../../src/security/ca/founding.js';
 import { foundedRegistry, type PeerRegistry } from '../../../src/store/replication/peer-registry.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 
@@ -131,7 +131,7 @@ describe('two machines of one name', () => {
     assert.ok(existsSync(join(dataDir, NAME_TAKEN_FILE)));
     const renamed = await start('shelf');
     assert.deepEqual([renamed.nodeName, renamed.peerId, renamed.clusterId], ['shelf', first.peerId, first.clusterId]);
-    const verdict = judgeHello(first, first.peerId, membershipHello(renamed, []), Date.now());
+    const verdict = verifyHello(first, first.peerId, membershipHello(renamed, []), Date.now());
     assert.ok(verdict.ok && verdict.nodeName === 'shelf');
     assert.equal((await start('third')).nodeName, 'shelf');
   });

@@ -80,7 +80,7 @@ class Running {
     this.child.kill('SIGKILL');
     for (const waiting of this.waiting.splice(0)) {
       waiting.cancel();
-      waiting.reject(new NetlinkError(`the program that speaks to the kernel failed: ${why}`));
+      waiting.reject(new NetlinkError(`the netlink relay failed: ${why}`));
     }
     this.hold();
   }
@@ -154,8 +154,8 @@ export class NetlinkRelay implements Netlink {
 
   private async ask(kind: number, namespace: Namespace, bytes: Buffer): Promise<Answer> {
     // The program would take 0 for the machine: a container that has ended has that for a process.
-    if (namespace === 0) throw new NetlinkError('there is no process whose network is meant');
-    if (bytes.length > MAX_BYTES) throw new NetlinkError(`a question is longer than ${MAX_BYTES} bytes`);
+    if (namespace === 0) throw new NetlinkError('no process is given for the network namespace');
+    if (bytes.length > MAX_BYTES) throw new NetlinkError(`a request is longer than ${MAX_BYTES} bytes`);
     if (!this.running || this.running.isOver) this.running = new Running(this.path, this.clock);
     const header = Buffer.from(Uint32Array.of(kind, namespace ?? 0, bytes.length).buffer);
     return this.running.ask(Buffer.concat([header, bytes]));

@@ -1,7 +1,7 @@
 /** Reads a {@link PolicyTable} as the kernel would, for the first packet of a connection. */
 import ipaddr from 'ipaddr.js';
 import { requireAddress } from '../../../../src/base/ip-address.js';
-import { familyOf, type Allowance, type Peer, type PolicyTable } from '../../../../src/node/policy/table.js';
+import { familyOf, type AllowRule, type Peer, type PolicyTable } from '../../../../src/node/policy/table.js';
 import type { Packet } from './reference.js';
 
 export function passes(table: PolicyTable, packet: Packet): boolean {
@@ -20,7 +20,7 @@ function through(table: PolicyTable, name: string | undefined, packet: Packet, o
   return chain.allowances.some((allowance) => fits(table, allowance, packet, other));
 }
 
-function fits(table: PolicyTable, allowance: Allowance, packet: Packet, other: string): boolean {
+function fits(table: PolicyTable, allowance: AllowRule, packet: Packet, other: string): boolean {
   if (allowance.protocol && allowance.protocol !== packet.protocol) return false;
   if ('endpoints' in allowance) return elements(table, allowance.endpoints).has(`${packet.to} . ${packet.port}`);
   const { peer, ports } = allowance;

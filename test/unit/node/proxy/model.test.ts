@@ -110,12 +110,12 @@ describe('what a proxy makes of Services and EndpointSlices', () => {
       metadata: { labels: { 'endpointslice.kubernetes.io/managed-by': 'node-dns.skein.dev' } },
     };
     const local = service({ internalTrafficPolicy: 'Local' });
-    const standIns = (node: string, more: object = byAgents, count = 6) =>
-      ips(only(local, [slice(nodes.slice(0, count), more)], node).standIns ?? []);
-    assert.deepEqual(standIns('n2'), ['10.244.3.1', '10.244.4.1', '10.244.5.1']);
-    assert.deepEqual(standIns('n5'), ['10.244.6.1', '10.244.1.1', '10.244.2.1']);
-    assert.deepEqual(standIns('n1', byAgents, 1), []);
-    assert.deepEqual(standIns('n2', {}), []);
+    const fallbacks = (node: string, more: object = byAgents, count = 6) =>
+      ips(only(local, [slice(nodes.slice(0, count), more)], node).fallbacks ?? []);
+    assert.deepEqual(fallbacks('n2'), ['10.244.3.1', '10.244.4.1', '10.244.5.1']);
+    assert.deepEqual(fallbacks('n5'), ['10.244.6.1', '10.244.1.1', '10.244.2.1']);
+    assert.deepEqual(fallbacks('n1', byAgents, 1), []);
+    assert.deepEqual(fallbacks('n2', {}), []);
   });
 
   it('counts an endpoint once that is in two slices, as usable when it is in one', () => {

@@ -65,8 +65,8 @@ describe('rules of the iptables proxy', () => {
       { ip: '10.244.1.1', port: 53, local: true },
       { ip: '10.244.2.1', port: 53, local: false },
     ] as const;
-    const dns = port({ internalLocal: true, cluster: [here, there], local: [here], standIns: [there] });
-    const chain = rule(render(state(dns), { ...options, standIns: true }), '-A KUBE-SVL-');
+    const dns = port({ internalLocal: true, cluster: [here, there], local: [here], fallbacks: [there] });
+    const chain = rule(render(state(dns), { ...options, fallbacks: true }), '-A KUBE-SVL-');
     assert.equal(chain.length, 2);
     assert.match(
       chain[0] ?? '',

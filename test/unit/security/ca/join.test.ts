@@ -13,7 +13,7 @@ import { ADMIN, ClusterCa } from '../../../../src/security/ca/authority.js';
 import {
   foundCluster,
   joinedIdentity,
-  judgeHello,
+  verifyHello,
   membershipHello,
   renewCertificate,
 } from '../../../../src/security/ca/founding.js';
@@ -141,7 +141,7 @@ describe('joining a cluster', () => {
       assert.ok(certificate.checkHost(name), name);
     for (const ip of ['127.0.0.1', '10.96.0.1']) assert.ok(certificate.checkIP(ip), ip);
     assert.deepEqual(certificate.keyUsage, ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']);
-    const judged = judgeHello(founder, 'peer-beta', membershipHello(identity, ['10.0.0.2:7443']), Date.now());
+    const judged = verifyHello(founder, 'peer-beta', membershipHello(identity, ['10.0.0.2:7443']), Date.now());
     const formats = { oldest: 1, newest: 1 };
     assert.deepEqual(judged, { ok: true, nodeName: 'beta', addresses: ['10.0.0.2:7443'], formats, level: 1 });
   });
@@ -177,13 +177,13 @@ describe('joining a cluster', () => {
     ]);
     assert.equal(reply.prologue, Buffer.from([4, 2]).toString('base64'));
     const identity = { membership: Buffer.from(reply.membership, 'base64') };
-    const judged = judgeHello(founder, 'peer-beta', membershipHello(identity, []), Date.now());
+    const judged = verifyHello(founder, 'peer-beta', membershipHello(identity, []), Date.now());
     assert.ok(judged.ok && judged.witness);
     knowsWitnesses = false;
     try {
       await assert.rejects(
         joinAsWitness(systemClock, await token(), joiner),
-        rejectsWith('failed', /knows no witnesses: upgrade all peers first/),
+        rejectsWith('failed', /does not support witnesses: upgrade all peers first/),
       );
     } finally {
       knowsWitnesses = true;
@@ -286,7 +286,7 @@ describe('joining a cluster', () => {
   it('knows forged, foreign, stolen and expired membership records', async () => {
     const hello = membershipHello(founder, []);
     const judge = (by: NodeIdentity, peerId: string, bytes: Uint8Array, nowMs = Date.now()) => {
-      const result = judgeHello(by, peerId, bytes, nowMs);
+      const result = verifyHello(by, peerId, bytes, nowMs);
       return result.ok ? 'ok' : result.reason;
     };
     assert.equal(judge(founder, 'peer-alpha', hello), 'ok');
@@ -364,8 +364,8 @@ describe('a cluster founded while the clock was hours ahead', () => {
     for (const pem of [identity.caCertPem, identity.certPem])
       assert.ok(Date.parse(new X509Certificate(pem).validFrom) < nowMs - 3_600_000);
     assert.equal(renewalDue(identity.certPem, nowMs), false);
-    assert.equal(judgeHello(identity, identity.peerId, membershipHello(identity, []), nowMs).ok, true);
-    assert.equal(judgeHello(identity, identity.peerId, membershipHello(identity, []), nowMs - 86_400_000).ok, true);
+    assert.equal(verifyHello(identity, identity.peerId, membershipHello(identity, []), nowMs).ok, true);
+    assert.equal(verifyHello(identity, identity.peerId, membershipHello(identity, []), nowMs - 86_400_000).ok, true);
     // Days ahead: its authority still counts, and the peer makes itself another certificate.
     assert.equal(renewalDue(identity.certPem, nowMs - 5 * 86_400_000), true);
   });

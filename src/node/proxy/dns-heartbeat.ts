@@ -18,9 +18,9 @@ const RENEWED_EVERY_MS = 1_000;
 const VALID_SECONDS = 3;
 
 /** Matches packets to an address for which this node's agent said so lately. */
-export const WHILE_ANSWERED = ipt`-m recent --name ${ipt.identifier(LIST)} --rcheck --seconds ${VALID_SECONDS} --rdest`;
+export const WHILE_AGENT_ALIVE = ipt`-m recent --name ${ipt.identifier(LIST)} --rcheck --seconds ${VALID_SECONDS} --rdest`;
 
-export class SignOfLife {
+export class DnsHeartbeat {
   private cancel: (() => void) | undefined;
 
   constructor(
@@ -31,7 +31,7 @@ export class SignOfLife {
   ) {}
 
   /** Whether this kernel keeps such lists. */
-  async isKept(): Promise<boolean> {
+  async isSupported(): Promise<boolean> {
     const exists = () =>
       access(this.folder).then(
         () => true,

@@ -4,7 +4,7 @@ import type { PolicyWorld } from './compiler.js';
 import type { PolicyPod } from './pod-directory.js';
 import { selectedPods, selects } from './selection.js';
 
-export function concernedNodes(world: PolicyWorld, pod: PolicyPod): ReadonlySet<string> {
+export function affectedNodes(world: PolicyWorld, pod: PolicyPod): ReadonlySet<string> {
   const home = world.namespaces.find(({ metadata }) => metadata.name === pod.namespace)?.metadata.labels;
   const nodes = new Set<string>();
   for (const policy of world.policies) {
