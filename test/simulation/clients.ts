@@ -184,7 +184,7 @@ export class Clients {
     this.running += 1;
     while (!this.stopped) {
       await this.cluster.clock.sleep(this.pauseMs * (0.5 + this.random.next()));
-      const up = this.cluster.up.filter(({ failed }) => !failed);
+      const up = this.cluster.up.filter(({ failed, isWitness }) => !failed && !isWitness);
       const peer = up[this.random.int(up.length || 1)];
       if (peer?.life && !this.stopped) await this.step(peer);
     }
@@ -321,7 +321,7 @@ export class Clients {
 
   /** The same name created through two peers at the same instant. */
   private async contest(peer: SimPeer): Promise<void> {
-    const other = this.pick(this.cluster.up);
+    const other = this.pick(this.cluster.up.filter(({ isWitness }) => !isWitness));
     const name = `${this.pick(CONTESTED_PODS)}-${this.operations.length}`;
     await Promise.all([this.create(peer, 'contest', 'pods', name), this.create(other, 'contest', 'pods', name)]);
   }

@@ -61,9 +61,9 @@ export class Electors {
     if (code !== 201) throw new Error(`the register was answered with ${code}`);
   }
 
-  /** A candidate at each peer, and `writers` that go through any. */
+  /** A candidate at each peer that serves the API, and `writers` that go through any. */
   start(writers: number): void {
-    for (const peer of this.cluster.peers) void this.run(() => this.campaign(peer));
+    for (const peer of this.cluster.peers) if (!peer.isWitness) void this.run(() => this.campaign(peer));
     for (let i = 0; i < writers; i++) void this.run(() => this.write());
   }
 
@@ -161,7 +161,7 @@ export class Electors {
   private async write(): Promise<void> {
     while (!this.stopped) {
       await this.cluster.clock.sleep(200 * (0.5 + this.random.next()));
-      const up = this.cluster.up.filter(({ failed }) => !failed);
+      const up = this.cluster.up.filter(({ failed, isWitness }) => !failed && !isWitness);
       const peer = up[this.random.int(up.length || 1)];
       const present = peer?.life?.replica.get(keyOf('configmaps', REGISTER));
       if (!peer || !present || this.stopped) continue;
