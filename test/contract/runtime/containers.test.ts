@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -111,6 +112,22 @@ for (const kind of ['containerd', 'docker'] as const) {
       assert.equal((await state())?.exitCode, 137);
       // Docker 20.10 loses the event now and then.
       if (kind === 'containerd') assert.equal((await state())?.reason, 'OOMKilled');
+    });
+
+    it('reads from an attached client exactly what the client sent', async () => {
+      const id = await run('reader', { command: ['sh', '-c', 'read line; echo "got $line"'], stdin: true });
+      let output = '';
+      const onStdout = (data: Uint8Array) => (output += Buffer.from(data).toString());
+      const stdin = new PassThrough();
+      stdin.write('hello\n');
+      await runtime.attach(id, {
+        tty: false,
+        stdin,
+        onStdout,
+        onStderr: onStdout,
+        signal: new AbortController().signal,
+      });
+      assert.equal(output, 'got hello\n');
     });
 
     if (kind === 'docker') return;
