@@ -89,21 +89,19 @@ export function regexProblems(source, loader = 'ts') {
 }
 
 const own = (name) => readFileSync(new URL(name, import.meta.url), 'utf8');
-/** Patterns that are being replaced; no new ones. */
-const KNOWN = new Set(JSON.parse(own('regexes-known.json')));
 const CACHE = 'node_modules/.cache/linear-regexes.txt';
 
 /** The problems of these files, one a line. Contents that passed this version of the check before are skipped. */
 export function checkRegexes(files) {
-  const version = hash('sha256', own('regexes.mjs') + own('regex-complexity.mjs') + own('regexes-known.json'));
+  const version = hash('sha256', own('regexes.mjs') + own('regex-complexity.mjs'));
   const passedBefore = new Set(existsSync(CACHE) ? readFileSync(CACHE, 'utf8').split('\n') : []);
   const passed = [];
   const problems = files.flatMap((file) => {
     const source = readFileSync(file, 'utf8');
     const key = hash('sha256', version + source);
-    const found = (passedBefore.has(key) ? [] : regexProblems(source, extname(file).slice(1)))
-      .filter(({ text }) => !KNOWN.has(text))
-      .map(({ line, text, problem }) => `${file}:${line}: ${text} ${problem} (or say why not: // regex-exempt: …)`);
+    const found = (passedBefore.has(key) ? [] : regexProblems(source, extname(file).slice(1))).map(
+      ({ line, text, problem }) => `${file}:${line}: ${text} ${problem} (or say why not: // regex-exempt: …)`,
+    );
     if (found.length === 0) passed.push(key);
     return found;
   });

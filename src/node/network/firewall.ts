@@ -35,6 +35,7 @@ const neededPorts = ({ tcpPorts, vxlanPort }: FirewallSettings): string[] => [
 
 /** Whether a rule of iptables lets anybody but this machine itself in at that port. */
 function opens(rule: string, protocol: string, port: number): boolean {
+  // regex-exempt: one iptables rule, which only root can write.
   if (!rule.endsWith(' -j ACCEPT') || / -i lo /.test(rule) || /--ctstate (?!.*NEW)/.test(rule)) return false;
   const named = / -p (\S+)/.exec(rule)?.[1];
   if (named !== undefined && named !== protocol) return false;

@@ -98,6 +98,8 @@ class DeploymentReconciler {
     const selects = labelMatcher(deployment.spec?.selector);
     // Upstream refuses to act on a selector that selects everything.
     if (selects.empty) return;
+    // Only an invalid stored object gets here. It would release each ReplicaSet it creates, and create another.
+    if (!selects.matches(deployment.spec?.template?.metadata?.labels)) return;
     const replicaSets = await claim<ReplicaSet>({
       client: this.deps.client,
       resource: REPLICASETS,

@@ -84,8 +84,8 @@ export class Snapshots {
     const path = join(this.root, 'volumes', volume);
     // What is not committed yet does not show. Where there is nothing to commit, this costs nothing.
     await this.btrfs('filesystem', 'sync', path);
-    const written = /^\s*Generation:\s*(\d+)/m.exec(await this.btrfs('subvolume', 'show', path))?.[1];
-    const taken = /^\s*Gen at creation:\s*(\d+)/m.exec(await this.btrfs('subvolume', 'show', snapshot))?.[1];
+    const written = /^[ \t]*Generation:\s*(\d+)/m.exec(await this.btrfs('subvolume', 'show', path))?.[1];
+    const taken = /^[ \t]*Gen at creation:\s*(\d+)/m.exec(await this.btrfs('subvolume', 'show', snapshot))?.[1];
     return written === undefined || taken === undefined || BigInt(written) > BigInt(taken);
   }
 
