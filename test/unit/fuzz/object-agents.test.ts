@@ -30,4 +30,8 @@ describe('extreme objects on a whole agent', function () {
   it('that the API accepts cause no exception and keep no other Deployment from rolling out', async () => {
     for (const seed of seeds) await run('accepted', seed);
   });
+
+  it('that were stored without validation can be deleted, and keep no other Deployment from rolling out', async () => {
+    for (const seed of seeds) await run('stored', seed);
+  });
 });
