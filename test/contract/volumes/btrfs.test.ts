@@ -408,7 +408,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const late = await there.send('data', { term: 2, count: 2 }, undefined, signal);
     await assert.rejects(
       here.receive('data', { term: 2, count: 2 }, late, () => false),
-      /nobody wants/,
+      /is no longer needed/,
     );
     assert.deepEqual((await here.list('data')).length, 3);
     await here.prune('data');
