@@ -1,5 +1,5 @@
 /**
- * Processor time of all that works on hosts of the lab, by the kernel's accounts of control groups: what others do on the machine
+ * CPU time of all that works on hosts of the lab, by the kernel's accounts of cgroups: what others do on the machine
  * meanwhile does not count, and programs that run for a moment do.
  */
 import { existsSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 
-/** Where the first version of control groups keeps accounts; the second has them in each group. */
+/** Where the first version of cgroups keeps accounts; the second has them in each group. */
 const VERSION_1 = '/sys/fs/cgroup/cpuacct';
 const VERSION_2 = '/sys/fs/cgroup';
 
@@ -40,7 +40,7 @@ export class CpuAccounts {
     }
   }
 
-  /** Milliseconds of processor time of all hosts so far. */
+  /** Milliseconds of CPU time of all hosts so far. */
   async spentMs(): Promise<number> {
     const each = this.hosts.map(async (host) => {
       const group = join(this.root, `h${host}`);

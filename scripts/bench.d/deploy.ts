@@ -21,7 +21,7 @@ const REPLICAS = 30;
 const SINGLES = 5;
 const PODS = '/api/v1/namespaces/default/pods';
 
-/** Seconds of each round; `work` is processor time. */
+/** Seconds of each round; `work` is CPU time. */
 class Times {
   readonly one: number[] = [];
   readonly up: number[] = [];
@@ -197,7 +197,7 @@ async function run(context: Context): Promise<Figure[]> {
     beside(by, own, 'the engines asked directly', byEngines),
     figure(
       own,
-      `${REPLICAS} replicas${by}, processor time until 3 s later`,
+      `${REPLICAS} replicas${by}, CPU time until 3 s later`,
       'work',
       'Swarm',
       0.8,

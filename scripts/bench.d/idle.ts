@@ -1,4 +1,4 @@
-/** What agents cost while nothing happens: memory and processor time of each, empty and with thirty pods. */
+/** What agents cost while nothing happens: memory and CPU time of each, empty and with thirty pods. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
@@ -52,7 +52,7 @@ async function run(context: Context): Promise<Figure[]> {
 
 export const idle: Bench = {
   name: 'idle',
-  about: 'memory and processor time of each agent while nothing happens',
+  about: 'memory and CPU time of each agent while nothing happens',
   hosts: true,
   limitSeconds: 360,
   run,

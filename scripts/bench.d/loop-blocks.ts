@@ -1,5 +1,5 @@
 /**
- * The longest time for which a process's event loop served nobody: heartbeats wait for so long. Counted in processor time of the loop's
+ * The longest time for which a process's event loop served nobody: heartbeats wait for so long. Counted in CPU time of the loop's
  * thread where the kernel tells it, so that a busy machine does not count.
  */
 import { openSync, readSync } from 'node:fs';

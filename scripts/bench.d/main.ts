@@ -8,6 +8,7 @@ import { failover } from './failover.js';
 import { growth } from './growth.js';
 import { idle } from './idle.js';
 import { ingresses } from './ingress.js';
+import { kubernetes } from './kubernetes.js';
 import { nodes } from './nodes.js';
 import { policies } from './policies.js';
 import { proxy } from './proxy.js';
@@ -24,6 +25,7 @@ import { witness } from './witness.js';
 import { writes } from './writes.js';
 
 const BENCHES: readonly Bench[] = [
+  kubernetes,
   scheduler,
   nodes,
   store,

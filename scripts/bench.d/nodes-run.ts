@@ -51,7 +51,7 @@ async function createSurely(client: Client, wanted: Deployment): Promise<void> {
 export interface Measured {
   readonly pods: number;
   readonly seconds: number;
-  /** Processor time of everything, in milliseconds. */
+  /** CPU time of everything, in milliseconds. */
   readonly cpuMs: number;
 }
 

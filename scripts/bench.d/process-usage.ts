@@ -6,7 +6,7 @@ const TICKS_PER_SECOND = 100;
 
 export interface Usage {
   readonly rssMiB: number;
-  /** Processor time since the process began, in milliseconds. */
+  /** CPU time since the process began, in milliseconds. */
   readonly cpuMs: number;
 }
 
@@ -21,7 +21,7 @@ export async function usageOf(pid: number): Promise<Usage> {
   };
 }
 
-/** Processor time of all of them together, in milliseconds. */
+/** CPU time of all of them together, in milliseconds. */
 export async function cpuMsOf(pids: readonly number[]): Promise<number> {
   const usages = await Promise.all(pids.map(usageOf));
   return usages.reduce((sum, { cpuMs }) => sum + cpuMs, 0);

@@ -5,6 +5,7 @@ import { cpus, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { ROOT } from '../../test/e2e/harness/lab.js';
 import { goalMet, ratioOf, round, type Figure } from './bench.js';
+import { commandLine, MAIN } from '../../test/e2e/harness/program.js';
 
 export interface Outcome {
   readonly bench: string;
@@ -52,7 +53,7 @@ export function describeRun(outcomes: readonly Outcome[]): Report {
     machine: `${processors.length} × ${model}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${output('uname', '-r')}`,
     versions: {
       skein: version,
-      node: process.versions.node,
+      node: output(commandLine(MAIN)[0], '--print', 'process.versions.node'),
       ...(engine ? { docker: engine } : {}),
       ...(etcd ? { etcd } : {}),
     },

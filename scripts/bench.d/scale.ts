@@ -260,7 +260,7 @@ async function figuresOf(size: number, context: Context): Promise<Figure[]> {
       note: `p99 ${round(cost.p99, 2)} ms, with fsync`,
     },
     {
-      what: `${of}: processor time of a write`,
+      what: `${of}: CPU time of a write`,
       unit: 'µs',
       ...lower,
       skein: round(cost.cpuUs),

@@ -1,5 +1,5 @@
 /**
- * What a witness needs: it is the majority beside the last of two machines, once without a limit and once in a control group of 80 MB. Its
+ * What a witness needs: it is the majority beside the last of two machines, once without a limit and once in a cgroup of 80 MB. Its
  * Node.js is a copy that nobody else has read, so that the program's code counts too, as on a machine of its own.
  */
 import { spawn } from 'node:child_process';
@@ -34,7 +34,7 @@ async function memoryGroup(limitBytes: number | undefined): Promise<string> {
   );
   await mkdir(group);
   if (limitBytes === undefined) return group;
-  // Of both versions of control groups.
+  // Of both versions of cgroups.
   const settings = {
     'memory.limit_in_bytes': limitBytes,
     'memory.swappiness': 0,
@@ -81,7 +81,7 @@ async function startWitness(context: Context, cluster: Cluster, limitBytes: numb
     async () => (await api.get('/skein/v1/status')).registered.length === 3,
   );
   const members = (await readFile(join(group, 'cgroup.procs'), 'utf8')).split('\n');
-  if (!members.includes(String(child.pid))) throw new Error('the witness is not in its control group');
+  if (!members.includes(String(child.pid))) throw new Error('the witness is not in its cgroup');
   return child.pid ?? 0;
 }
 

@@ -66,7 +66,7 @@ export async function skeinSenders(
 }
 
 interface Measured extends RateReport {
-  /** Processor time of all three members for one write, in milliseconds: tells of the cost also on a busy machine. */
+  /** CPU time of all three members for one write, in milliseconds: tells of the cost also on a busy machine. */
   readonly cpuMs: number;
 }
 
