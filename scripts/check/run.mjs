@@ -21,6 +21,8 @@ const formatted = run('format', bin('prettier'), '--check', '--log-level', 'warn
 await run('types', bin('tsc'), '--noEmit');
 await run('types of the dashboard', bin('tsc'), '-p', 'src/ui');
 await run('lint', bin('oxlint'), '--type-aware', '--quiet', 'src', 'test', 'scripts');
+await run('shell scripts', 'sh', '-c', 'shellcheck native/build native/shell/*.sh');
 await formatted;
+await run('import cycles', process.execPath, 'scripts/check/cycles.mjs');
 await run('rules of src/', process.execPath, 'scripts/check/rules.mjs');
 process.exit(failed ? 1 : 0);

@@ -5,10 +5,11 @@
  */
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { bodyOf, type ApiResponse } from '../control/apiserver/http/exchange.js';
+import { bodyOf } from '../control/apiserver/http/exchange.js';
 import { writeBackup, type BackupHeader, type ClusterKeys } from '../store/backup/backup-file.js';
 import { belongsInBackup } from '../store/backup/restored-store.js';
 import type { StoreSnapshot } from '../store/replication/replica.js';
+import type { ApiResponse } from '../control/apiserver/http/messages.js';
 
 export interface BackupDeps {
   /** Until what was acknowledged before the request is applied here. */

@@ -6,9 +6,9 @@ import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ApiError, notFoundPath } from '../api/errors.js';
-import type { ApiRequest, ApiResponse } from '../control/apiserver/http/exchange.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import { attributesOf } from '../cluster/liveness.js';
+import type { ApiRequest, ApiResponse } from '../control/apiserver/http/messages.js';
 
 export const DASHBOARD_PATH = '/ui/';
 

@@ -13,10 +13,11 @@ import { lastOf, mergeByTime } from '../base/merge-by-time.js';
 import { ApiError, badRequest } from '../api/errors.js';
 import { parseLabelSelector } from '../api/selectors/label.js';
 import type { Node } from '../api/types/core-v1.js';
-import { bodyOf, type ApiResponse } from '../control/apiserver/http/exchange.js';
+import { bodyOf } from '../control/apiserver/http/exchange.js';
 import type { Target } from '../control/apiserver/http/access.js';
 import type { NamespaceStart } from './namespace-start.js';
 import { isReady } from '../api/readiness.js';
+import type { ApiResponse } from '../control/apiserver/http/messages.js';
 
 export const LOGS_PATH = '/skein/v1/logs';
 /** How long a node may take to begin. */

@@ -1,10 +1,16 @@
 /** A connection of a simulated network, and what is under way on it. */
-import type { PeerId } from '../p2p/transport.js';
-import type { SimTransport } from './sim-transport.js';
+import type { PeerId, PeerInfo } from '../p2p/transport.js';
+
+/** What a connection needs of the transport at either end. */
+interface Endpoint {
+  readonly self: PeerInfo;
+  receive(from: PeerId, channel: string, message: Uint8Array): void;
+  disconnected(id: PeerId, connection: SimConnection): void;
+}
 
 /** Everything at one end of a connection. */
 export interface End {
-  readonly owner: SimTransport;
+  readonly owner: Endpoint;
   open: boolean;
   /** What is under way to this end. */
   readonly lanes: Map<string, Lane>;
@@ -23,7 +29,7 @@ export interface Lane {
 export class SimConnection {
   readonly ends: readonly [End, End];
 
-  constructor(a: SimTransport, b: SimTransport) {
+  constructor(a: Endpoint, b: Endpoint) {
     this.ends = [newEnd(a), newEnd(b)];
   }
 
@@ -36,6 +42,6 @@ export class SimConnection {
   }
 }
 
-function newEnd(owner: SimTransport): End {
+function newEnd(owner: Endpoint): End {
   return { owner, open: true, lanes: new Map(), inFlightBytes: 0 };
 }

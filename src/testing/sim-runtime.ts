@@ -7,8 +7,9 @@ import type { Clock } from '../base/clock.js';
 import type { Pod } from '../api/types/core-v1.js';
 import type { Runtime, RuntimeEvent } from '../node/runtime/runtime.js';
 import type { DownwardFacts } from '../node/volumes/downward.js';
-import { payloadOf, VolumeError } from '../node/volumes/payloads.js';
+import { payloadOf } from '../node/volumes/payloads.js';
 import type { MountedVolume, PodFiles, PodVolumesDeps, SubPathMount } from '../node/volumes/pod-volumes.js';
+import { VolumeError } from '../node/volumes/volume-error.js';
 
 /** The runtime behind the clock of one process. Streams (logs, exec) are handed through as they are. */
 export const runtimeOn = (runtime: Runtime, clock: Clock): Runtime => onClock(runtime, clock);

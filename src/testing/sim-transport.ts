@@ -1,8 +1,16 @@
-/** One peer's end of a {@link SimNetwork}. */
+/** One peer's end of a simulated network. */
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerId, PeerInfo, Transport, TransportEvents } from '../p2p/transport.js';
 import type { SimConnection } from './sim-connection.js';
-import type { SimNetwork } from './sim-network.js';
+
+/** What a transport needs of `SimNetwork`. */
+interface Network {
+  join(transport: SimTransport): void;
+  remove(transport: SimTransport, silent: boolean): void;
+  send(from: SimTransport, to: PeerId, channel: string, message: Uint8Array): boolean;
+  gossip(from: SimTransport, topic: string, message: Uint8Array): void;
+  hangUp(from: SimTransport, to: PeerId): void;
+}
 
 export class SimTransport implements Transport {
   readonly name = 'sim-transport';
@@ -13,7 +21,7 @@ export class SimTransport implements Transport {
   private readonly topics = new Map<string, Set<(from: PeerId | undefined, message: Uint8Array) => void>>();
 
   constructor(
-    private readonly network: SimNetwork,
+    private readonly network: Network,
     readonly self: PeerInfo,
     /** Whom it talks to; to everybody unless told. */
     private readonly admission?: Admission,

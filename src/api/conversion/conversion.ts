@@ -5,16 +5,9 @@
  * pays nothing.
  */
 import type { KubeObject } from '../object.js';
-import type { ResourceRef } from '../resource.js';
 import type { WebhookConversion } from '../types/apiextensions-v1.js';
-import { BUILT_IN_VIEWS } from './views.js';
+import { BUILT_IN_VIEWS, type Conversion } from './views.js';
 
-/** Pure and total: whatever is stored can be shown. Neither function changes its argument. */
-export interface Conversion {
-  readonly storage: ResourceRef;
-  toStorage(object: KubeObject): KubeObject;
-  fromStorage(stored: KubeObject): KubeObject;
-}
 
 export interface StorageView extends Conversion {
   /**

@@ -1,8 +1,9 @@
 /** Which built-in resources are views of others, by `group/version/resource`. */
 import { EVENTS } from '../resource.js';
 import { autoscalerFromV1, autoscalerToV1 } from './autoscaling.js';
-import type { Conversion } from './conversion.js';
 import { eventFromCore, eventToCore } from './events.js';
+import type { KubeObject } from '../object.js';
+import type { ResourceRef } from '../resource.js';
 
 const AUTOSCALERS = Object.freeze({
   group: 'autoscaling',
@@ -20,3 +21,10 @@ export const BUILT_IN_VIEWS: Readonly<Record<string, Conversion>> = {
   },
   'events.k8s.io/v1/events': { storage: EVENTS, toStorage: eventToCore, fromStorage: eventFromCore },
 };
+
+/** Pure and total: whatever is stored can be shown. Neither function changes its argument. */
+export interface Conversion {
+  readonly storage: ResourceRef;
+  toStorage(object: KubeObject): KubeObject;
+  fromStorage(stored: KubeObject): KubeObject;
+}

@@ -7,7 +7,7 @@ import { internalError, type FieldError } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
 import { apiVersionOf } from '../resource.js';
-import { decodeObject, refuseStrictly, type Decoded, type FieldValidation } from '../schema/decode.js';
+import { decodeObject, refuseStrictly } from '../schema/decode.js';
 import type { KindInfo, KindRegistry, ResourceInfo } from '../schema/registry.js';
 import type { ObjectNode, OpenApiSchema } from '../schema/schema.js';
 import type {
@@ -29,6 +29,7 @@ import { isTerminating, servedNames } from './status.js';
 import { structuralOf, type Structural } from './structural.js';
 import { validateUniqueLists } from './unique-lists.js';
 import { ABSENT, validateValue } from './value-validation.js';
+import type { FieldValidation, Decoded } from '../schema/decoded.js';
 
 /** Whatever does not say what it holds keeps nothing: validation asks for a schema. */
 const NO_SCHEMA: JSONSchemaProps = Object.freeze({ type: 'object' });

@@ -1,8 +1,8 @@
 /** What a CustomResourceDefinition says about the objects of one of its versions: the seam to the generic write path. */
 import type { FieldError } from '../errors.js';
 import type { KubeObject } from '../object.js';
-import type { Decoded, FieldValidation } from '../schema/decode.js';
 import type { Scale } from '../types/autoscaling-v1.js';
+import type { FieldValidation, Decoded } from '../schema/decoded.js';
 
 export interface PrinterColumn {
   readonly name: string;

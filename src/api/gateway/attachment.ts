@@ -19,6 +19,7 @@ import { closest, commonHosts } from './hostnames.js';
 import { isUsable, viewListeners, type ListenerRules, type ListenerView, type RouteKindName } from './listeners.js';
 import { GATEWAY_GROUP, resolve, type Resolution } from './references.js';
 import { unsupported } from './unsupported.js';
+import type { KindedRoute } from './kinded-route.js';
 
 export const GATEWAY_CONTROLLER = 'skein.dev/gateway';
 
@@ -33,10 +34,6 @@ export interface GatewayObjects extends ListenerRules {
   hasService(namespace: string, name: string): boolean;
 }
 
-export type KindedRoute =
-  | { readonly kind: 'HTTPRoute'; readonly route: HTTPRoute }
-  | { readonly kind: 'GRPCRoute'; readonly route: GRPCRoute }
-  | { readonly kind: 'TLSRoute'; readonly route: TLSRoute };
 
 export type AttachedRoute = KindedRoute & { readonly hosts: readonly string[] };
 

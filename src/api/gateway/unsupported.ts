@@ -1,7 +1,7 @@
 /** What a route may ask for by the API, and is not served here: named, instead of served in another way. Pure. */
 import type { RouteFilter, ValueMatch } from '../types/gateway-v1.js';
-import type { KindedRoute } from './attachment.js';
 import { regexProblem } from './regex.js';
+import type { KindedRoute } from './kinded-route.js';
 
 const FILTERS = new Set([
   'RequestHeaderModifier',

@@ -11,15 +11,9 @@ import { QuantityError, canonicalQuantity } from '../quantity.js';
 import { apiVersionOf } from '../resource.js';
 import type { KindInfo, ResourceInfo } from './registry.js';
 import type { FieldNode, ListNode, MapNode, ObjectNode, ScalarNode, SchemaNode } from './schema.js';
+import type { FieldValidation, Decoded } from './decoded.js';
 
-/** What to do about unknown and duplicate fields: the `fieldValidation` parameter. */
-export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
 
-export interface Decoded {
-  readonly object: KubeObject;
-  /** Texts for `Warning:` headers. */
-  readonly warnings: string[];
-}
 
 /** Upstream reports no more than this many strict errors. */
 const MAX_STRICT_ERRORS = 100;

@@ -9,7 +9,7 @@ import type { EndpointDrain } from './endpoint-drain.js';
 import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { podContainers } from './pod-model.js';
-import type { PodState } from './pod-worker.js';
+import type { PodState } from './pod-state.js';
 
 export interface KillerDeps {
   readonly runtime: Runtime;

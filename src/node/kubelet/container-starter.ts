@@ -10,7 +10,7 @@ import type { ImageManager } from '../images/image-manager.js';
 import type { Image, Runtime, Sandbox } from '../runtime/runtime.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
-import { VolumeBusyError, VolumeError } from '../volumes/payloads.js';
+import { VolumeBusyError } from '../volumes/payloads.js';
 import type { MountedVolume, PodFiles } from '../volumes/pod-volumes.js';
 import { containerConfig } from './container-config.js';
 import { ContainerConfigError } from './environment.js';
@@ -28,10 +28,11 @@ import {
   type ClusterDns,
   type DnsSettings,
 } from './pod-network-files.js';
-import type { PodState } from './pod-worker.js';
 import { registryAuths } from './registry-auth.js';
 import { isLone } from './security.js';
 import { podIps } from './status.js';
+import { VolumeError } from '../volumes/volume-error.js';
+import type { PodState } from './pod-state.js';
 
 /** What a pod must be told of the machine and the cluster. */
 export interface NodeContext {

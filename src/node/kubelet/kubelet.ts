@@ -39,8 +39,9 @@ import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
 import type { Verdict } from './plan.js';
 import { admitSecurity, PLAIN_NODE } from './node-security.js';
-import { newPodState, PodWorker, type PodState } from './pod-worker.js';
+import { newPodState, PodWorker } from './pod-worker.js';
 import { learn } from './status-writer.js';
+import type { PodState } from './pod-state.js';
 
 /** Two ways to see this node: what is at hand, and what the API has now. */
 export interface NodeView {

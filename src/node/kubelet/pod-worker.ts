@@ -16,33 +16,12 @@ import { NOTE, RESTART_BACKOFF, type BackoffRule } from './container-notes.js';
 import { ContainerKiller } from './container-killer.js';
 import { ContainerStarter, type NodeContext, type StarterDeps } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
-import { planPod, type Action, type Failure, type Verdict } from './plan.js';
+import { planPod, type Action } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
 import { podIps, podStatus } from './status.js';
 import { StatusWriter } from './status-writer.js';
+import type { PodState } from './pod-state.js';
 
-/** What the kubelet knows of one pod beside the API and the runtime. */
-export interface PodState {
-  readonly uid: string;
-  /** With this node's own newest status, which the API may not have yet. */
-  pod: Pod;
-  /** The newest version that the API has shown. */
-  known: Pod;
-  /** The newest status that this node made. */
-  reported: PodStatus | undefined;
-  removed: boolean;
-  admitted: boolean;
-  verdict: Verdict | undefined;
-  /** It has ended and its volumes are given back. */
-  freed: boolean;
-  readonly failures: Map<string, Failure>;
-  readonly killing: Map<string, number>;
-  readonly condemned: Map<string, string>;
-  /** Aborted when the pod begins to end: nothing new is started for it. */
-  readonly ending: AbortController;
-  /** Newest observation, for those who only look. */
-  observed: Observed;
-}
 
 export interface PodWorkerDeps extends StarterDeps {
   readonly runtime: Runtime;

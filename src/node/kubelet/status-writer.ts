@@ -14,8 +14,8 @@ import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import { identityOf, sameStatus } from './pod-model.js';
-import type { PodState } from './pod-worker.js';
 import { overlayStatus } from './status.js';
+import type { PodState } from './pod-state.js';
 
 export interface StatusWriterDeps {
   readonly client: Client;

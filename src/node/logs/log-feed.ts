@@ -1,6 +1,6 @@
 /** What containers say here, for those who follow it. A follower that falls behind is told so, and reads the files again. */
 import { lineJoiner, sortable, type LogLine } from '../runtime/cri-lines.js';
-import type { LoggedPod } from './pod-logs.js';
+import type { LoggedPod } from './logged-pod.js';
 
 export interface MergedLine {
   /** With nine digits, so that text order is that of time. */

@@ -7,7 +7,8 @@ import { parseLabelSelector } from '../../api/selectors/label.js';
 import { filesOf } from './cri-file.js';
 import { fromCri, lineJoiner, sortable } from '../runtime/cri-lines.js';
 import { sourceOf, type LogFeed, type MergedLine } from './log-feed.js';
-import { loggedPods, type LoggedPod } from './pod-logs.js';
+import { loggedPods } from './pod-logs.js';
+import type { LoggedPod } from './logged-pod.js';
 
 export interface LogSelection {
   /** Empty for all. */

@@ -15,6 +15,7 @@ import type { Container, Runtime } from '../runtime/runtime.js';
 import type { RotationLimits } from './cri-file.js';
 import { LogCopy } from './log-copy.js';
 import type { LogFeed } from './log-feed.js';
+import type { LoggedPod } from './logged-pod.js';
 
 export interface PodLogsOptions {
   readonly nodeName: string;
@@ -36,14 +37,6 @@ export interface PodLogsDeps {
   readonly feed?: LogFeed;
 }
 
-/** What is known of a pod whose logs are kept. */
-export interface LoggedPod {
-  readonly node: string;
-  readonly namespace: string;
-  readonly name: string;
-  readonly uid: string;
-  readonly labels: Readonly<Record<string, string>>;
-}
 
 const NOTE = '.pod.json';
 const SWEEP_MS = 300_000;

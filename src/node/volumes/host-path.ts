@@ -2,7 +2,7 @@
 import { open, stat } from 'node:fs/promises';
 import { makeDirectories } from '../../base/directories.js';
 import type { HostPathVolumeSource } from '../../api/types/core-v1.js';
-import { VolumeError } from './payloads.js';
+import { VolumeError } from './volume-error.js';
 
 export async function hostPath({ path, type = '' }: HostPathVolumeSource): Promise<string> {
   if (path.split('/').includes('..')) throw new VolumeError(`invalid HostPath "${path}": must not contain '..'`);

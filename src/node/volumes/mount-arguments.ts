@@ -3,7 +3,7 @@
  * invalid. Pure.
  */
 import { isIP } from 'node:net';
-import { VolumeError } from './payloads.js';
+import { VolumeError } from './volume-error.js';
 
 /** One option that stays one option in a comma-separated list, and does not change what kind of mount is made. */
 export type MountOption = string & { readonly parsed: 'mount option' };

@@ -12,11 +12,8 @@ import type { FilePayload } from './atomic-writer.js';
 import { podField, resourceField, type DownwardFacts } from './downward.js';
 import type { ObjectSource } from './object-source.js';
 import type { TokenSource } from './service-account-tokens.js';
+import { VolumeError } from './volume-error.js';
 
-/** A volume that cannot be set up now; the text is upstream's, for the FailedMount event. */
-export class VolumeError extends Error {
-  readonly code = 'ERR_VOLUME';
-}
 
 /** The volume is still with another machine: it was waited for already, and the next try waits again. */
 export class VolumeBusyError extends VolumeError {}

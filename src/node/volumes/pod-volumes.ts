@@ -15,13 +15,14 @@ import type { ClaimMounter } from './claims/claim-volumes.js';
 import type { DownwardFacts } from './downward.js';
 import { hostPath } from './host-path.js';
 import type { ObjectSource } from './object-source.js';
-import { payloadOf, VolumeError } from './payloads.js';
+import { payloadOf } from './payloads.js';
 import { mountArguments, TMPFS_SOURCE, tmpfsSize } from './mount-arguments.js';
 import { isMountPoint, removeTree, unmountBelow } from './mounts.js';
 import { pathSegment, relativeSegments } from './safe-paths.js';
 import type { TokenSource } from './service-account-tokens.js';
 import type { StorageOperations } from './storage-operations.js';
 import { bindSubPath, openSubPath, SUB_PATHS, unbindSubPaths } from './sub-path.js';
+import { VolumeError } from './volume-error.js';
 
 export interface MountedVolume {
   readonly path: string;

@@ -7,9 +7,9 @@ import { chmod, chown, mkdir, readdir, readlink, realpath, rmdir, stat, unlink, 
 import { dirname, join, relative } from 'node:path';
 import { runOrThrow, type Command } from '../../host/command.js';
 import { mountsBelow, unmountBelow } from './mounts.js';
-import { VolumeError } from './payloads.js';
 import { PinnedFile } from './pinned-file.js';
 import { relativeSegments } from './safe-paths.js';
+import { VolumeError } from './volume-error.js';
 
 /** Below a pod's directory. */
 export const SUB_PATHS = 'volume-subpaths';

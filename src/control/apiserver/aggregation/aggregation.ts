@@ -13,7 +13,6 @@ import type { APIService } from '../../../api/types/apiregistration-v1.js';
 import type { UserInfo } from '../../../security/authn/user.js';
 import type { ObservedResource } from '../../../store/resource-observer.js';
 import type { ShownGroups } from '../discovery/discovery.js';
-import type { ApiRequest, ApiResponse } from '../http/exchange.js';
 import { sendText } from '../http/response.js';
 import { connectionText } from '../proxy/connection-text.js';
 import { forwardedHeaders, forwardExchange, tunnelExchange } from '../proxy/forwarding.js';
@@ -24,6 +23,7 @@ import { RemoteDiscovery } from './remote-discovery.js';
 import { RemoteNamespaces } from './remote-namespaces.js';
 import { RemoteServers, type RemoteRequest, type RemoteServersDeps } from './remote-servers.js';
 import { ServedGroups } from './served-groups.js';
+import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
 export interface AggregationDeps extends RemoteServersDeps {
   readonly log: Logger;

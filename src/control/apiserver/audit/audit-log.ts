@@ -6,11 +6,12 @@ import type { Clock } from '../../../base/clock.js';
 import { parseBody } from '../../../api/body.js';
 import type { UserInfo } from '../../../security/authn/user.js';
 import type { AuthorizationAttributes } from '../../../security/authz/authorizer.js';
-import { connectionOf, type ApiRequest } from '../http/exchange.js';
+import { connectionOf } from '../http/exchange.js';
 import { observeExchange } from '../http/exchange-observer.js';
 import { auditAnnotationsOf } from './annotations.js';
 import { auditTime, auditUser, objectReference, type AuditEvent } from './event.js';
 import { decideAudit, type AuditDecision, type AuditPolicy, type AuditStage } from './policy.js';
+import type { ApiRequest } from '../http/messages.js';
 
 /** Where events go. Must not throw, and must bound what it keeps. */
 export interface AuditSink {

@@ -8,7 +8,6 @@ import type { AddressInfo } from 'node:net';
 import { systemClock, type Cancel, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
-import type { ApiResponse, Connection } from '../http/exchange.js';
 import type { FanOut } from '../http/fan-out.js';
 import type { Front, ListenerHandlers } from '../http/listener.js';
 import {
@@ -22,6 +21,7 @@ import {
   type ToFront,
 } from './protocol.js';
 import { RelayedRequest, RelayedResponse, RelayedSocket, type FrontChannel } from './relayed-exchange.js';
+import type { ApiResponse, Connection } from '../http/messages.js';
 
 export interface FrontThreadOptions extends Omit<FrontOptions, 'exchangesBefore'> {
   readonly renewals?: TlsRenewals;

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '../../../base/clock.js';
 import type { TlsMaterial } from '../../../base/tls.js';
-import type { Connection } from '../http/exchange.js';
+import type { Connection } from '../http/messages.js';
 
 /** A request without what of its body comes later. */
 export interface RequestHead {

@@ -1,18 +1,7 @@
 /** The front's side of the exchanges: what arrives on its connections becomes messages, and messages become answers. */
 import { Duplex } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import {
-  connectionKeyOf,
-  connectionOf,
-  dropBody,
-  closeAfterResponse,
-  hasNoBody,
-  hasUnsizedBody,
-  sendGoAway,
-  sendWhole,
-  type ApiRequest,
-  type ApiResponse,
-} from '../http/exchange.js';
+import { connectionKeyOf, connectionOf, dropBody, closeAfterResponse, hasNoBody, hasUnsizedBody, sendGoAway, sendWhole } from '../http/exchange.js';
 import { LocalFanOut, sendWithin } from '../http/fan-out.js';
 import { FlushSchedule } from '../http/flush-schedule.js';
 import { WriteBatcher } from './write-batcher.js';
@@ -28,6 +17,7 @@ import {
   type RequestHead,
   type ToFront,
 } from './protocol.js';
+import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
 /** A body, or what comes over an upgraded connection: read no further ahead than its window. */
 class IncomingBytes {

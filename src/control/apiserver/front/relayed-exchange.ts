@@ -5,8 +5,8 @@
 import { EventEmitter } from 'node:events';
 import { validateHeaderName, validateHeaderValue, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 import { Duplex, Readable, Writable } from 'node:stream';
-import type { ApiRequest, ApiResponse, Connection } from '../http/exchange.js';
 import { BODY_STEP, bufferOf, type Mailbox, type RequestHead, type ToFront } from './protocol.js';
+import type { ApiRequest, ApiResponse, Connection } from '../http/messages.js';
 
 /** Bytes of one answer that may wait for their reader before whoever makes them is asked to wait. */
 const ANSWER_WINDOW = 1024 * 1024;

@@ -1,7 +1,7 @@
 /** Pages of other sites that may use the API in a browser (CORS), as upstream's `--cors-allowed-origins`. */
 import type { RE2JS } from 're2js';
 import { compilePattern } from '../../../api/patterns.js';
-import type { ApiRequest, ApiResponse } from './exchange.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 const HEADERS: Readonly<Record<string, string>> = {
   'Access-Control-Allow-Methods': 'POST, GET, OPTIONS, PUT, DELETE, PATCH',

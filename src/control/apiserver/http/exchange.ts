@@ -2,51 +2,18 @@
  * Requests and answers as handlers see them, the same over HTTP/1.1 and HTTP/2, and whether this thread or another holds the connection;
  * what differs is known here.
  */
-import { ServerResponse, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
+import { ServerResponse, type OutgoingHttpHeaders } from 'node:http';
 import { constants, Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { Readable, Writable } from 'node:stream';
+import type { Writable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { subjectOf, type Credentials } from '../../../security/authn/authenticator.js';
+import { subjectOf } from '../../../security/authn/authenticator.js';
 import { RelayedRequest, RelayedResponse } from '../front/relayed-exchange.js';
 import { WebSocketResponse } from './web-socket.js';
+import type { ApiRequest, ApiResponse, Connection } from './messages.js';
 
-export interface ApiRequest extends Readable {
-  readonly method?: string | undefined;
-  readonly url?: string | undefined;
-  /** Over HTTP/2 with the pseudo-headers, whose names begin with a colon. */
-  readonly headers: IncomingHttpHeaders;
-  /** Names and values in turn, as they came. */
-  readonly rawHeaders: string[];
-  /** Whether all of the body has arrived. */
-  readonly complete: boolean;
-}
 
-/** Where requests come from. */
-export interface Connection {
-  readonly remoteAddress?: string;
-  readonly localAddress?: string;
-  readonly localPort?: number;
-  /** Whom its client certificate names, when the TLS layer has verified it. */
-  readonly certificate?: Credentials['certificate'];
-}
 
-/** Headers that only concern an HTTP/1.1 connection are not to be set: what is sent over HTTP/2 may have none (RFC 9113, 8.2.2). */
-export interface ApiResponse {
-  statusCode: number;
-  readonly headersSent: boolean;
-  setHeader(name: string, value: number | string | readonly string[]): unknown;
-  writeHead(code: number, headers?: OutgoingHttpHeaders): { end(body: string | Uint8Array): unknown };
-  flushHeaders(): void;
-  write(bytes: Uint8Array): boolean;
-  end(bytes?: Uint8Array): unknown;
-  cork(): void;
-  uncork(): void;
-  /** Breaks the answer off: over HTTP/1.1 with its connection, over HTTP/2 with its stream. */
-  destroy(error?: Error): unknown;
-  on(event: 'error', listener: (error: Error) => void): unknown;
-  once(event: 'close', listener: () => void): unknown;
-}
 
 function lowerCase(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));

@@ -2,8 +2,9 @@
  * Frames that many answers have in common, given to each of them. What a reader gets is a run of frames up to the newest, so readers
  * that are equally far share even the bytes of it.
  */
-import { isGone, sendPieces, type ApiResponse } from './exchange.js';
+import { isGone, sendPieces } from './exchange.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';
+import type { ApiResponse } from './messages.js';
 
 /** One sequence of frames and those who read it. What a reader is sent keeps the order of the calls. */
 export interface FanOut<Reader> {

@@ -1,5 +1,4 @@
 /** `/metrics/slis`: the health checks as figures (KEP-3466). They are made when they are asked for. */
-import type { HealthCheck } from './path-handler.js';
 
 interface Results {
   ok: boolean;
@@ -40,4 +39,12 @@ export class HealthSlis {
     results[ok ? 'success' : 'error']++;
     this.results.set(name, results);
   }
+}
+
+export interface HealthCheck {
+  readonly name: string;
+  /** Undefined when all is well, else what is wrong. */
+  check(): string | undefined | Promise<string | undefined>;
+  /** Failing makes `/livez` fail too, not just `/readyz`. */
+  readonly live: boolean;
 }

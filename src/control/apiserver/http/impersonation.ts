@@ -11,7 +11,7 @@ import {
 } from '../../../security/authn/user.js';
 import type { Authorizer } from '../../../security/authz/authorizer.js';
 import { requireAllowed } from './access.js';
-import type { ApiRequest } from './exchange.js';
+import type { ApiRequest } from './messages.js';
 
 const PREFIX = 'impersonate-';
 const EXTRA_PREFIX = 'impersonate-extra-';

@@ -11,9 +11,9 @@ import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
-import type { ApiRequest, ApiResponse } from './exchange.js';
 import { LocalFanOut, sendWithin, type FanOut } from './fan-out.js';
 import { FlushSchedule } from './flush-schedule.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 export interface ListenerOptions {
   /** 0 takes any free port. */

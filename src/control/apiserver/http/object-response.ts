@@ -4,10 +4,10 @@ import { apiVersionOf } from '../../../api/resource.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
 import { FORMATS } from '../reads/formats.js';
 import { partialOf, tableFor } from '../tables/table.js';
-import type { ApiRequest, ApiResponse } from './exchange.js';
 import { negotiate, type Representation } from './negotiation.js';
 import { sendLong } from './streamed-response.js';
 import { sendObject } from './response.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 export interface ObjectCall {
   readonly request: ApiRequest;

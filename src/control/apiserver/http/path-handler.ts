@@ -10,18 +10,12 @@ import * as discovery from '../discovery/discovery.js';
 import { BuiltInSchemas } from '../openapi/built-in-schemas.js';
 import { OPENAPI_V2_PROTOBUF, OpenApiV2 } from '../openapi/v2.js';
 import { OpenApiV3 } from '../openapi/v3.js';
-import { connectionOf, type ApiRequest, type ApiResponse } from './exchange.js';
-import { HealthSlis } from './health-slis.js';
+import { connectionOf } from './exchange.js';
+import { HealthSlis, type HealthCheck } from './health-slis.js';
 import { plainFormat } from './negotiation.js';
 import { sendBytes, sendJson, sendObject, sendText } from './response.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
-export interface HealthCheck {
-  readonly name: string;
-  /** Undefined when all is well, else what is wrong. */
-  check(): string | undefined | Promise<string | undefined>;
-  /** Failing makes `/livez` fail too, not just `/readyz`. */
-  readonly live: boolean;
-}
 
 export const VERSION = Object.freeze({
   major: '1',

@@ -6,8 +6,9 @@ import { Transform, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { ApiError, badRequest, timeout, tooLarge } from '../../../api/errors.js';
 import { MASTERS_GROUP, type UserInfo } from '../../../security/authn/user.js';
-import { closeAfterResponse, hasNoBody, hasUnsizedBody, type ApiRequest, type ApiResponse } from './exchange.js';
+import { closeAfterResponse, hasNoBody, hasUnsizedBody } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 export interface BodyLimits {
   readonly maxBytes: number;

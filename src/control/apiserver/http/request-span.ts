@@ -2,7 +2,7 @@
 import type { Span, Tracer } from '../../../base/tracing.js';
 import { MASTERS_GROUP, type UserInfo } from '../../../security/authn/user.js';
 import type { Target } from './access.js';
-import type { ApiRequest } from './exchange.js';
+import type { ApiRequest } from './messages.js';
 
 /** Whose `traceparent` decides what is traced; a trace of anybody else is only linked to. */
 const TRUSTED = new Set([MASTERS_GROUP, 'system:monitoring']);

@@ -10,7 +10,6 @@ import {
 } from '../../../api/errors.js';
 import { mediaTypeOf, parseBody } from '../../../api/body.js';
 import type { KubeObject } from '../../../api/object.js';
-import type { FieldValidation } from '../../../api/schema/decode.js';
 import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
 import { toScale } from '../../../api/strategy/scale.js';
 import type { UserInfo } from '../../../security/authn/user.js';
@@ -24,12 +23,13 @@ import { creatableOnUpdate } from '../writes/kind-rules.js';
 import type { DeleteParameters, PatchKind, WriteRequest, WriteVerb } from '../writes/write-request.js';
 import { FlushSchedule } from './flush-schedule.js';
 import { representationFor, sendList, sendOne, type ListedObjects } from './object-response.js';
-import type { ApiRequest, ApiResponse } from './exchange.js';
 import { isTrue, type ApiVerb, type ResourcePath } from './request-info.js';
 import { sendStatus, warningHeader } from './response.js';
 import { makerOf } from './write-options.js';
 import { WatchChannels, type MakeFanOut } from './watch-channel.js';
 import { streamWatch, type WatchStreamLimits } from './watch-stream.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
+import type { FieldValidation } from '../../../api/schema/decoded.js';
 
 export interface ResourceRequest {
   readonly request: ApiRequest;

@@ -4,9 +4,10 @@ import { constants, gzip } from 'node:zlib';
 import { stringifyJson } from '../../../base/json.js';
 import { ApiError, internalError, PageNotFound } from '../../../api/errors.js';
 import { FORMATS, type Format } from '../reads/formats.js';
-import { isGone, sendWhole, type ApiRequest, type ApiResponse } from './exchange.js';
+import { isGone, sendWhole } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
 import { plainFormat } from './negotiation.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 const compress = promisify(gzip);
 

@@ -5,8 +5,9 @@
 import { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import type { Target } from './access.js';
-import { dropBody, closeAfterResponse, type ApiRequest, type ApiResponse } from './exchange.js';
+import { dropBody, closeAfterResponse } from './exchange.js';
 import { requestTimeout, streamBody } from './request-body.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 export type RouteAccess =
   /** No authentication. */

@@ -34,12 +34,12 @@ import type { ResourceMetrics } from '../resourcemetrics/resource-metrics.js';
 import { unknownPath } from '../unknown-path.js';
 import { attributesOf, decisionAnnotations, refusal, type Target } from './access.js';
 import { actingUser } from './impersonation.js';
-import { connectionOf, dropBody, sendGoAway, type ApiRequest, type ApiResponse } from './exchange.js';
+import { connectionOf, dropBody, sendGoAway } from './exchange.js';
 import { CrossOrigin } from './cross-origin.js';
 import { observerOf } from './exchange-observer.js';
 import { Listener, type Front, type ListenerHandlers, type ListenerOptions } from './listener.js';
 import { FrontThread, type SpawnFront } from '../front/front-thread.js';
-import { PathHandler, type HealthCheck } from './path-handler.js';
+import { PathHandler } from './path-handler.js';
 import { BodyBudget, hasBody, NO_BODY, receiveBody, recordBody, type BodyLimits } from './request-body.js';
 import { parseResourcePath, scopeFits, verbOf, type ApiVerb, type ResourcePath } from './request-info.js';
 import { RequestMetrics, type RequestMeasurement } from './request-metrics.js';
@@ -51,6 +51,8 @@ import { isStreamed, routesAt, runRoute, type PathExtension, type Route } from '
 import { handleTokenRequest, isTokenRequest } from './token-request.js';
 import { isWebSocket, takeProtocolToken, WebSocketResponse } from './web-socket.js';
 import { DEFAULT_WATCH_LIMITS, type WatchStreamLimits } from './watch-stream.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
+import type { HealthCheck } from './health-slis.js';
 
 export interface ApiServerDeps {
   /** Judges what is no write: exec, attach, port-forward, proxying, tokens. Without it all of that is admitted. */

@@ -5,9 +5,10 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
-import { bodyOf, isGone, type ApiRequest, type ApiResponse } from './exchange.js';
+import { bodyOf, isGone } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
 import { acceptsGzip, answerHeaders, GZIP_FROM_BYTES, sendBytes, type SendOptions } from './response.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 const FAST = { level: constants.Z_BEST_SPEED };
 

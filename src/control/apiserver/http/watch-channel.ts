@@ -9,8 +9,8 @@ import type { ObjectStore } from '../../../store/object-store.js';
 import type { WatchEventType } from '../reads/encoding.js';
 import { watchObjects, type WatchSink } from '../reads/object-watch.js';
 import type { Selection } from '../reads/selection.js';
-import type { ApiResponse } from './exchange.js';
 import type { FanOut } from './fan-out.js';
+import type { ApiResponse } from './messages.js';
 
 export interface ChannelReader {
   /** Where the channel's frames go. */

@@ -12,12 +12,13 @@ import { parseRevision, type ObjectReads } from '../reads/object-reads.js';
 import { watchObjects, type WatchSink } from '../reads/object-watch.js';
 import type { Selection } from '../reads/selection.js';
 import { partialOf, tableFor } from '../tables/table.js';
-import { isGone, keepsPieces, type ApiRequest, type ApiResponse } from './exchange.js';
+import { isGone, keepsPieces } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
 import { sendWithin } from './fan-out.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';
 import type { Representation } from './negotiation.js';
 import type { ChannelReader, Encode, WatchChannels } from './watch-channel.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 export interface WatchStreamLimits {
   /** Bytes that may wait for one reader before it is cut off. */

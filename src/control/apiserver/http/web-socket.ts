@@ -8,7 +8,7 @@ import { Writable, type Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
 import { webSockets } from '../../../base/web-sockets.js';
 import { unauthorized } from '../../../api/errors.js';
-import type { ApiRequest, ApiResponse } from './exchange.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 const PROTOCOLS = 'sec-websocket-protocol';
 const BASE64 = 'base64.binary.k8s.io';

@@ -7,7 +7,8 @@ import { pipeline, type Duplex } from 'node:stream';
 import { ApiError } from '../../../api/errors.js';
 import { errorText } from '../../../base/log.js';
 import { traceHeaders } from '../../../base/tracing.js';
-import { bodyOf, hasUnsizedBody, isGone, type ApiRequest, type ApiResponse } from '../http/exchange.js';
+import { bodyOf, hasUnsizedBody, isGone } from '../http/exchange.js';
+import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
 export interface Forwarding {
   /** The request's body, where it has been received already. */

@@ -1,7 +1,7 @@
 /**
  * Logs, exec, attach, port-forward and proxying: found out here which kubelet, pod or service is meant, then forwarded.
  */
-import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { ApiError, badRequest, methodNotAllowed, notFound } from '../../../api/errors.js';
 import { abortReason } from '../../../base/clock.js';
@@ -11,15 +11,13 @@ import { traceHeaders } from '../../../base/tracing.js';
 import type { Node, Pod, Service } from '../../../api/types/core-v1.js';
 import { NODES, PODS, SERVICES } from '../../../api/resource.js';
 import type { ObjectStore } from '../../../store/object-store.js';
-import type { ApiRequest, ApiResponse } from '../http/exchange.js';
 import type { ResourcePath } from '../http/request-info.js';
 import type { ObjectReads } from '../reads/object-reads.js';
 import { connectionText } from './connection-text.js';
 import { dialWithin } from '../../../base/dial-timeout.js';
 import { forwardedHeaders, forwardExchange, tunnelExchange } from './forwarding.js';
 import type { ResolverDeps } from './service-resolver.js';
-import {
-  forwardedFor,
+import { forwardedFor,
   isPort,
   missingSlash,
   openWeb,
@@ -28,17 +26,9 @@ import {
   proxiedName,
   serviceTarget,
   showBelow,
-  type ProxiedName,
-} from './web-proxy.js';
+  type ProxiedName, type DialOptions } from './web-proxy.js';
+import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
-export interface DialOptions {
-  readonly host: string;
-  readonly port: number;
-  readonly method: string;
-  /** Path and query. */
-  readonly path: string;
-  readonly headers: OutgoingHttpHeaders;
-}
 
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {

@@ -9,11 +9,10 @@ import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
 import ipaddr from 'ipaddr.js';
 import { ApiError, badRequest } from '../../../api/errors.js';
 import type { Pod, Service } from '../../../api/types/core-v1.js';
-import type { ApiRequest } from '../http/exchange.js';
 import { dialWithin } from '../../../base/dial-timeout.js';
-import type { DialOptions } from './node-proxy.js';
 import { HtmlLinks, movedLink, type PageSource } from './html-links.js';
 import { readyEndpoint, UnresolvedService, type ResolverDeps } from './service-resolver.js';
+import type { ApiRequest } from '../http/messages.js';
 
 export interface ProxiedName {
   readonly scheme: 'http' | 'https';
@@ -123,4 +122,13 @@ export function showBelow(source: PageSource, method: string | undefined) {
     delete headers['content-encoding'];
     return [...(decoder ? [decoder()] : []), new HtmlLinks(source)];
   };
+}
+
+export interface DialOptions {
+  readonly host: string;
+  readonly port: number;
+  readonly method: string;
+  /** Path and query. */
+  readonly path: string;
+  readonly headers: OutgoingHttpHeaders;
 }

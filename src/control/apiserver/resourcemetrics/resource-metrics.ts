@@ -7,7 +7,6 @@ import { apiVersionOf, NODES, PODS } from '../../../api/resource.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { negotiate } from '../http/negotiation.js';
-import type { ApiRequest, ApiResponse } from '../http/exchange.js';
 import type { ApiVerb, ResourcePath } from '../http/request-info.js';
 import { sendObject } from '../http/response.js';
 import type { ObjectReads } from '../reads/object-reads.js';
@@ -16,6 +15,7 @@ import { tableFor } from '../tables/table.js';
 import type { UsageSampler } from './sampler.js';
 import type { ContainerUsage, NodeUsage } from './usage.js';
 import { isReady } from '../../../api/readiness.js';
+import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
 interface MetricsCall {
   readonly request: ApiRequest;

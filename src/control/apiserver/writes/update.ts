@@ -16,7 +16,7 @@ import {
 } from '../../../api/errors.js';
 import { sameButTimes, type Managers } from '../../../api/apply/managers.js';
 import type { KubeObject } from '../../../api/object.js';
-import { DecodeError, decodeObject, type Decoded } from '../../../api/schema/decode.js';
+import { DecodeError, decodeObject } from '../../../api/schema/decode.js';
 import { goPlain } from '../../../api/customresources/go-values.js';
 import type { KindInfo } from '../../../api/schema/registry.js';
 import { applyDefaults } from '../../../api/defaults/defaults.js';
@@ -36,6 +36,7 @@ import { finishDeletion, isRemovable } from './delete.js';
 import { creatableOnUpdate, requiresRevision } from './kind-rules.js';
 import { managersAfter, managersOf, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
+import type { Decoded } from '../../../api/schema/decoded.js';
 
 function requirePresent({ transaction, info, request }: WriteContext): KubeObject {
   const present = transaction.get(keyOf(info, request.namespace, request.name));

@@ -1,7 +1,7 @@
 /** A write as it travels to the sequencer: plain data and bytes only. */
 import type { KubeObject } from '../../../api/object.js';
-import type { FieldValidation } from '../../../api/schema/decode.js';
 import type { UserInfo } from '../../../security/authn/user.js';
+import type { FieldValidation } from '../../../api/schema/decoded.js';
 
 export type WriteVerb = 'create' | 'update' | 'patch' | 'delete' | 'deletecollection';
 

@@ -5,9 +5,9 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
 import { newestSandbox, podContainers } from '../pod-model.js';
 import { readCgroup, readInterfaces, type CgroupUse, type DiskUse } from '../../runtime/cgroup-use.js';
-import type { PodView } from './kubelet-server.js';
 import { readMachineUse } from './machine-use.js';
 import { metricText, type Sample } from './prometheus-text.js';
+import type { PodView } from './pod-view.js';
 
 interface Measured {
   readonly labels: Readonly<Record<string, string>>;

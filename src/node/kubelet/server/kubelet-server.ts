@@ -12,7 +12,6 @@ import { parseRequestTarget } from '../../../base/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import type { ProbeCount } from '../../probes/prober.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
 import { serveRemoteCommand } from '../streaming/remote-command.js';
 import { servePortForward } from '../streaming/port-forward.js';
@@ -23,13 +22,6 @@ import { EVERYTHING, visibilityFor, visiblePods, visibleSummary, type ReadOnlyOp
 import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
 
-/** What the server shows: the kubelet. */
-export interface PodView {
-  list(): Pod[];
-  find(namespace: string, name: string): { readonly pod: Pod; readonly observed: Observed } | undefined;
-  /** What probes of running containers have said so far. */
-  probeCounts?(): readonly ProbeCount[];
-}
 
 export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root' | 'volumeUse'> {
   readonly log: Logger;

@@ -4,9 +4,9 @@ import { stringifyJson } from '../../../base/json.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { cadvisorMetrics } from './cadvisor.js';
-import type { PodView } from './kubelet-server.js';
 import { metricText, PROMETHEUS_TEXT } from './prometheus-text.js';
 import { resourceMetrics } from './stats.js';
+import type { PodView } from './pod-view.js';
 
 export interface NodeViewDeps {
   readonly pods: PodView;

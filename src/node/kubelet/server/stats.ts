@@ -2,9 +2,9 @@
 import type { Clock } from '../../../base/clock.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import type { PodView } from './kubelet-server.js';
 import { readMachineUse } from './machine-use.js';
 import { metricText, type Sample } from './prometheus-text.js';
+import type { PodView } from './pod-view.js';
 
 export interface Use {
   readonly pod: Pod;

@@ -10,10 +10,10 @@ import { readCgroup, readInterfaces } from '../../runtime/cgroup-use.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
 import type { VolumeUse } from '../../volumes/pool/volume-pool.js';
 import { newestSandbox, podContainers } from '../pod-model.js';
-import type { PodView } from './kubelet-server.js';
 import { readMachineUse } from './machine-use.js';
 import { readFileSystem, readNodeStats, type FileSystemStats } from './node-stats.js';
 import { PodDiskCache, type RunningPod } from './pod-disk-stats.js';
+import type { PodView } from './pod-view.js';
 
 /** How full the volume of a claim is; undefined when it is not on this node. */
 export type VolumeUseOf = (namespace: string, claim: string) => VolumeUse | undefined;

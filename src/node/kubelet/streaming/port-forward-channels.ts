@@ -7,7 +7,6 @@ import type { IncomingMessage } from 'node:http';
 import { PassThrough, type Duplex } from 'node:stream';
 import { errorText } from '../../../base/log.js';
 import { acceptChannels, channelProtocols, refuseUpgrade, type ChannelConnection } from './channel-connection.js';
-import type { ConnectPort } from './port-forward.js';
 
 const PROTOCOLS = channelProtocols('v4.channel.k8s.io', 'v4.base64.channel.k8s.io');
 /** Ports of one connection. */
@@ -88,3 +87,6 @@ class ForwardedPort {
     for await (const data of target) await this.connection.send(2 * this.index, data as Buffer);
   }
 }
+
+/** Connects to a port in the pod. */
+export type ConnectPort = (port: number) => Promise<Duplex>;

@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { webSockets } from '../../../base/web-sockets.js';
 import { errorText } from '../../../base/log.js';
-import { servePortChannels, speaksPortChannels } from './port-forward-channels.js';
+import { servePortChannels, speaksPortChannels, type ConnectPort } from './port-forward-channels.js';
 import { askedProtocols, FAREWELL_MS, refuseUpgrade } from './channel-connection.js';
 import { acceptSpdy, isWebSocket, spdyProtocol } from './remote-command.js';
 import { serveSpdy } from './spdy/session.js';
@@ -15,8 +15,6 @@ import type { SpdyStream } from './spdy/stream.js';
 const PROTOCOL = 'portforward.k8s.io';
 const TUNNEL = `SPDY/3.1+${PROTOCOL}`;
 
-/** Connects to a port in the pod. */
-export type ConnectPort = (port: number) => Promise<Duplex>;
 
 export function servePortForward(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort): void {
   if (isWebSocket(request)) {

@@ -33,10 +33,10 @@ import type {
 import type { Client } from '../../../client/client.js';
 import type { CsiVolumes } from '../csi/csi-volumes.js';
 import { mountNfs } from '../nfs/nfs-mount.js';
-import { VolumeError } from '../payloads.js';
 import type { VolumePool } from '../pool/volume-pool.js';
 import type { ExclusiveVolumes } from './exclusive-volumes.js';
 import { applyFsGroup } from './ownership.js';
+import { VolumeError } from '../volume-error.js';
 
 export interface MountedClaim {
   readonly path: string;

@@ -8,8 +8,8 @@
 import type { Stats } from 'node:fs';
 import { chmod, chown, lstat, opendir, stat, writeFile } from 'node:fs/promises';
 import type { PodSecurityContext } from '../../../api/types/core-v1.js';
-import { VolumeError } from '../payloads.js';
 import { PinnedFile } from '../pinned-file.js';
+import { VolumeError } from '../volume-error.js';
 
 /** Levels of directories. Each holds two descriptors while its entries are changed. */
 const MAX_DEPTH = 512;

@@ -26,7 +26,6 @@ import type { EventRecorder } from '../../../client/event-recorder.js';
 import { applyFsGroup } from '../claims/ownership.js';
 import type { ObjectSource } from '../object-source.js';
 import { mountPoints } from '../mounts.js';
-import { VolumeError } from '../payloads.js';
 import type { ServiceAccountTokens } from '../service-account-tokens.js';
 import type { VolumeUse } from '../pool/volume-pool.js';
 import { callDriver, CsiError, METHODS, NOT_FOUND } from './csi-client.js';
@@ -44,6 +43,7 @@ import {
 import type { CsiDriver, DriverRegistry } from './driver-registry.js';
 import { statusWhenExpanded } from './expansion.js';
 import { reportInUse } from './node-object.js';
+import { VolumeError } from '../volume-error.js';
 
 export interface CsiVolumesDeps {
   readonly client: Client;

@@ -10,7 +10,7 @@ import { LEASES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Informer } from '../../../client/informer.js';
-import { VolumeBusyError, VolumeError } from '../payloads.js';
+import { VolumeBusyError } from '../payloads.js';
 import {
   FINAL_SNAPSHOT,
   finalSnapshotOf,
@@ -28,6 +28,7 @@ import {
   type Local,
 } from './lease-plan.js';
 import { numberText, type SnapshotNumber } from './snapshot-number.js';
+import { VolumeError } from '../volume-error.js';
 
 export interface WriteLeasesDeps {
   readonly client: Client;

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../../../src/api/object.js';
-import type { ApiResponse } from '../../../../src/control/apiserver/http/exchange.js';
 import { LocalFanOut } from '../../../../src/control/apiserver/http/fan-out.js';
 import { FlushSchedule } from '../../../../src/control/apiserver/http/flush-schedule.js';
 import { WatchChannels, type ChannelReader } from '../../../../src/control/apiserver/http/watch-channel.js';
@@ -8,6 +7,7 @@ import { encodeWatchFrame, type WatchEventType } from '../../../../src/control/a
 import { parseSelection } from '../../../../src/control/apiserver/reads/selection.js';
 import type { ResourceInfo } from '../../../../src/api/schema/registry.js';
 import { registry, setUp } from './setup.js';
+import type { ApiResponse } from '../../../../src/control/apiserver/http/messages.js';
 
 describe('watches that are shown the same', () => {
   const configMaps = registry.find('', 'v1', 'configmaps') as ResourceInfo;

@@ -9,10 +9,10 @@ import { systemClock } from '../../../../src/base/clock.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { HealthSlis } from '../../../../src/control/apiserver/http/health-slis.js';
 import { readCgroup } from '../../../../src/node/runtime/cgroup-use.js';
-import type { PodView } from '../../../../src/node/kubelet/server/kubelet-server.js';
 import { sendNodeView } from '../../../../src/node/kubelet/server/node-views.js';
 import { sendSystemLog } from '../../../../src/node/kubelet/server/system-logs.js';
 import type { Container, Runtime } from '../../../../src/node/runtime/runtime.js';
+import type { PodView } from '../../../../src/node/kubelet/server/pod-view.js';
 
 const pod = {
   metadata: { name: 'p', namespace: 'default', uid: 'u' },

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { nfsSource, parseMountOptions, tmpfsSize } from '../../../../src/node/volumes/mount-arguments.js';
-import { VolumeError } from '../../../../src/node/volumes/payloads.js';
 import { relativeSegments } from '../../../../src/node/volumes/safe-paths.js';
+import { VolumeError } from '../../../../src/node/volumes/volume-error.js';
 
 const textOf = (...parts: string[]) => fc.string({ unit: fc.constantFrom(...parts), maxLength: 8 });
 

@@ -5,7 +5,7 @@ import { systemClock } from '../../../../../src/base/clock.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { FrontThread } from '../../../../../src/control/apiserver/front/front-thread.js';
 import type { FromFront, RequestHead, ToFront } from '../../../../../src/control/apiserver/front/protocol.js';
-import type { ApiRequest, ApiResponse } from '../../../../../src/control/apiserver/http/exchange.js';
+import type { ApiRequest, ApiResponse } from '../../../../../src/control/apiserver/http/messages.js';
 
 /** The other end of the mailbox. */
 class OtherThread extends EventEmitter {
