@@ -2,9 +2,10 @@
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
 
 /** What a connection needs of the transport at either end. */
-interface Endpoint {
+export interface Endpoint {
   readonly self: PeerInfo;
   receive(from: PeerId, channel: string, message: Uint8Array): void;
+  refused(peer: PeerInfo): void;
   disconnected(id: PeerId, connection: SimConnection): void;
 }
 

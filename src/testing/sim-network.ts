@@ -11,7 +11,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
-import { SimConnection, type End, type Lane } from './sim-connection.js';
+import { SimConnection, type End, type Endpoint, type Lane } from './sim-connection.js';
 import { SimTransport } from './sim-transport.js';
 
 /** How one direction between two peers behaves. Times are in milliseconds. */
@@ -321,7 +321,7 @@ export class SimNetwork {
   }
 
   /** The survivor dials at once; the dead process' machine answers that nobody listens. */
-  private redialRefused(survivor: SimTransport, peer: PeerInfo): void {
+  private redialRefused(survivor: Endpoint, peer: PeerInfo): void {
     this.clock.timer(this.delay(survivor.self.id, peer.id) + this.delay(peer.id, survivor.self.id), () => {
       const reachable = this.reaches(survivor.self.id, peer.id) && this.reaches(peer.id, survivor.self.id);
       if (!reachable || this.live.has(peer.id) || this.live.get(survivor.self.id) !== survivor) return;

@@ -8,7 +8,6 @@ import type { KubeObject } from '../object.js';
 import type { WebhookConversion } from '../types/apiextensions-v1.js';
 import { BUILT_IN_VIEWS, type Conversion } from './views.js';
 
-
 export interface StorageView extends Conversion {
   /**
    * Set where converting needs somebody else's answer (a conversion webhook). The synchronous functions then take only what is in

@@ -34,7 +34,6 @@ export interface GatewayObjects extends ListenerRules {
   hasService(namespace: string, name: string): boolean;
 }
 
-
 export type AttachedRoute = KindedRoute & { readonly hosts: readonly string[] };
 
 export interface ServedListener extends ListenerView {

@@ -3,7 +3,6 @@ import type { GRPCRoute } from '../types/gateway-v1.js';
 import type { HTTPRoute } from '../types/gateway-v1.js';
 import type { TLSRoute } from '../types/gateway-v1.js';
 
-
 export type KindedRoute =
   | { readonly kind: 'HTTPRoute'; readonly route: HTTPRoute }
   | { readonly kind: 'GRPCRoute'; readonly route: GRPCRoute }

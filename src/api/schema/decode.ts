@@ -13,8 +13,6 @@ import type { KindInfo, ResourceInfo } from './registry.js';
 import type { FieldNode, ListNode, MapNode, ObjectNode, ScalarNode, SchemaNode } from './schema.js';
 import type { FieldValidation, Decoded } from './decoded.js';
 
-
-
 /** Upstream reports no more than this many strict errors. */
 const MAX_STRICT_ERRORS = 100;
 /** Deeper input is refused; recursive types would otherwise overflow the stack. */

@@ -20,7 +20,15 @@ import { CONFIGMAPS } from '../../api/resource.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
-import { announce, answerer, drop, linkOf, look, PROGRAMS, put } from './link.js';
+import {
+  announce,
+  probeAddress,
+  deleteAddressCommand,
+  linkOf,
+  showLinkCommand,
+  PROGRAMS,
+  addAddressCommand,
+} from './link.js';
 
 export interface AddressHolderDeps {
   readonly client: Client;
@@ -90,7 +98,7 @@ export class AddressHolder implements Service {
     this.cancel?.();
     await this.renewing;
     await Promise.all(this.asking.values());
-    await this.renew().catch((error: unknown) => this.warn('addresses not given up', error));
+    await this.renew().catch((error: unknown) => this.warn('cannot release load balancer addresses', error));
   }
 
   /** The addresses that this node answers for now. */
@@ -100,7 +108,7 @@ export class AddressHolder implements Service {
 
   private tick(): void {
     this.renewing ??= this.renew()
-      .catch((error: unknown) => this.warn('addresses not renewed', error))
+      .catch((error: unknown) => this.warn('cannot renew load balancer addresses', error))
       .finally(() => {
         this.renewing = undefined;
         this.cancel?.();
@@ -116,28 +124,28 @@ export class AddressHolder implements Service {
     for (const [ip, held] of this.held) {
       if (!this.wanted.has(ip)) {
         this.held.delete(ip);
-        lines.push(drop(ip, held.device));
+        lines.push(deleteAddressCommand(ip, held.device));
       } else if (now - held.renewedMs >= LIFETIME_S * 1000) {
         // Too late: the kernel has taken it away, and another node may have it.
         this.held.delete(ip);
       } else {
         held.renewedMs = now;
-        lines.push(put(ip, held.device, LIFETIME_S));
+        lines.push(addAddressCommand(ip, held.device, LIFETIME_S));
       }
     }
     // What has just expired cannot be deleted: the others go on.
     if (lines.length > 0) {
       const devices = new Set([...this.held.values()].map(({ device }) => device));
-      const { stdout } = await this.batch([...lines, ...[...devices].map(look)]);
+      const { stdout } = await this.batch([...lines, ...[...devices].map(showLinkCommand)]);
       const lost = [...this.held].filter(([, { device }]) => !linkOf(stdout, device).pluggedIn);
       for (const [ip] of lost) this.held.delete(ip);
-      if (lost.length > 0) await this.batch(lost.map(([ip, { device }]) => drop(ip, device)));
+      if (lost.length > 0) await this.batch(lost.map(([ip, { device }]) => deleteAddressCommand(ip, device)));
     }
     for (const ip of this.wanted) {
       const held = this.held.get(ip);
       if (this.asking.has(ip) || (held && now - held.announcedMs < ANNOUNCE_MS)) continue;
       const asked = (held ? this.check(ip, held) : this.take(ip))
-        .catch((error: unknown) => this.warn('an address cannot be taken', error))
+        .catch((error: unknown) => this.warn('cannot acquire a load balancer address', error))
         .finally(() => this.asking.delete(ip));
       this.asking.set(ip, asked);
     }
@@ -150,10 +158,10 @@ export class AddressHolder implements Service {
   private async take(ip: IpAddress): Promise<void> {
     const { clock, command, log } = this.deps;
     const device = await this.device();
-    if (!linkOf(await runOrThrow(command, 'ip', look(device).split(' ')), device).pluggedIn) return;
+    if (!linkOf(await runOrThrow(command, 'ip', showLinkCommand(device).split(' ')), device).pluggedIn) return;
     const until = clock.monotonicMs() + IMPATIENT_MS;
     for (;;) {
-      const other = await answerer(command, ip, device, true);
+      const other = await probeAddress(command, ip, device, true);
       if (other === undefined) break;
       if (!this.wanted.has(ip)) return;
       if (clock.monotonicMs() > until) {
@@ -164,22 +172,26 @@ export class AddressHolder implements Service {
     }
     this.taken.delete(ip);
     if (!this.wanted.has(ip)) return;
-    await runOrThrow(command, 'ip', put(ip, device, LIFETIME_S).split(' '));
+    await runOrThrow(command, 'ip', addAddressCommand(ip, device, LIFETIME_S).split(' '));
     const now = clock.monotonicMs();
     this.held.set(ip, { device, renewedMs: now, announcedMs: now - ANNOUNCE_MS + SECOND_LOOK_MS });
-    log.info('answering for an address', { ip, device });
+    log.info('announcing a load balancer address', { ip, device });
     await announce(command, ip, device);
   }
 
   private async check(ip: IpAddress, held: Held): Promise<void> {
     held.announcedMs = this.deps.clock.monotonicMs();
-    const other = await answerer(this.deps.command, ip, held.device);
+    const other = await probeAddress(this.deps.command, ip, held.device);
     if (other !== undefined) {
-      const link = await runOrThrow(this.deps.command, 'ip', look(held.device).split(' '));
+      const link = await runOrThrow(this.deps.command, 'ip', showLinkCommand(held.device).split(' '));
       const own = linkOf(link, held.device).address;
-      this.deps.log.warn('another machine answers for an address too', { ip, other, yields: own > other });
+      this.deps.log.warn('address conflict: another machine also answers ARP or NDP for it', {
+        ip,
+        other,
+        yields: own > other,
+      });
       if (own > other && this.held.delete(ip)) {
-        await this.deps.command.run('ip', drop(ip, held.device).split(' '));
+        await this.deps.command.run('ip', deleteAddressCommand(ip, held.device).split(' '));
         return;
       }
     }
@@ -200,7 +212,7 @@ export class AddressHolder implements Service {
   private complain(ip: IpAddress, other: string): void {
     if (this.taken.has(ip)) return;
     this.taken.add(ip);
-    this.deps.log.warn('another machine has an address of a load balancer', { ip, other });
+    this.deps.log.warn('a load balancer address is in use by another machine', { ip, other });
     this.deps.nodeEvent(
       'AddressInUse',
       `the load balancer's address ${ip} is not served: another machine answers for it (${other}). Is it free for the address pool?`,

@@ -19,17 +19,17 @@ const SILENCE_MS = 500;
 const isSix = (ip: IpAddress) => ip.includes(':');
 
 /** An address for a while, for `ip`. One of IPv6 is never what this machine itself calls from: it may be gone soon. */
-export function put(ip: IpAddress, device: string, seconds: number): Iproute {
+export function addAddressCommand(ip: IpAddress, device: string, seconds: number): Iproute {
   return isSix(ip)
     ? iproute`addr replace ${ip}/128 dev ${iproute.identifier(device)} nodad valid_lft ${seconds} preferred_lft 0`
     : iproute`addr replace ${ip}/32 dev ${iproute.identifier(device)} valid_lft ${seconds} preferred_lft ${seconds}`;
 }
 
-export const drop = (ip: IpAddress, device: string): Iproute =>
+export const deleteAddressCommand = (ip: IpAddress, device: string): Iproute =>
   iproute`addr del ${ip}/${isSix(ip) ? 128 : 32} dev ${iproute.identifier(device)}`;
 
 /** For `ip`: what {@link linkOf} reads. */
-export const look = (device: string): Iproute => iproute`link show dev ${iproute.identifier(device)}`;
+export const showLinkCommand = (device: string): Iproute => iproute`link show dev ${iproute.identifier(device)}`;
 
 export interface Link {
   /** Its hardware address. */
@@ -47,7 +47,7 @@ export function linkOf(text: string, device: string): Link {
 }
 
 /** The hardware address of another machine that has the address; undefined when there is none. `soon` is for who is in a hurry. */
-export async function answerer(
+export async function probeAddress(
   command: Command,
   ip: IpAddress,
   device: string,
@@ -70,7 +70,7 @@ export async function answerer(
   if (found !== undefined) return found;
   if (code === 0 && (!soon || /^Sent [1-9]/m.test(stdout))) return undefined;
   // It did not get to ask in time, or this machine's `timeout` cannot do this.
-  if (soon) return answerer(command, ip, device);
+  if (soon) return probeAddress(command, ip, device);
   throw new Error(`arping ended with ${code}: ${stdout.trim()}`);
 }
 

@@ -5,7 +5,6 @@ import type { Failure } from './plan.js';
 import type { Verdict } from './plan.js';
 import type { Observed } from './pod-model.js';
 
-
 /** What the kubelet knows of one pod beside the API and the runtime. */
 export interface PodState {
   readonly uid: string;

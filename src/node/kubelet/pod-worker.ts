@@ -22,7 +22,6 @@ import { podIps, podStatus } from './status.js';
 import { StatusWriter } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 
-
 export interface PodWorkerDeps extends StarterDeps {
   readonly runtime: Runtime;
   readonly client: Client;

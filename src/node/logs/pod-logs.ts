@@ -37,7 +37,6 @@ export interface PodLogsDeps {
   readonly feed?: LogFeed;
 }
 
-
 const NOTE = '.pod.json';
 const SWEEP_MS = 300_000;
 /** Runs of one container whose logs are kept. */

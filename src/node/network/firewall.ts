@@ -5,7 +5,7 @@
  */
 import type { Command } from '../../host/command.js';
 import { Firewalld } from './firewalld.js';
-import { judgingTables, missingRules, type Needs } from './nftables-tables.js';
+import { filteringTables, missingRules, type RequiredTraffic } from './nftables-tables.js';
 
 export interface FirewallSettings {
   readonly bridge: string;
@@ -18,7 +18,7 @@ export interface FirewallSettings {
 }
 
 /** What may change from one look to the next. */
-export interface Circumstances {
+export interface FirewallContext {
   /** The device by which other machines come. */
   readonly uplink?: string | undefined;
   /** The cluster's IPv6. */
@@ -73,7 +73,7 @@ export class Firewall {
    * Lets pods through, and returns in one line what a person has to do; undefined when there is nothing. `saved`: the filter table of
    * iptables.
    */
-  async admit(saved: string, { uplink, prefix, served = [] }: Circumstances = {}): Promise<string | undefined> {
+  async admit(saved: string, { uplink, prefix, served = [] }: FirewallContext = {}): Promise<string | undefined> {
     const settings = { ...this.settings, tcpPorts: [...new Set([...this.settings.tcpPorts, ...served])] };
     const ranges = [this.settings.clusterCidr, ...(prefix === undefined ? [] : [prefix])];
     if (!(await this.firewalld.isOn())) {
@@ -95,9 +95,9 @@ export class Firewall {
     return `firewalld refuses ${refused.join(', ')} to others: firewall-cmd --permanent ${flags}; firewall-cmd --reload`;
   }
 
-  private async missingInNftables(needs: Needs): Promise<string[]> {
+  private async missingInNftables(needs: RequiredTraffic): Promise<string[]> {
     const missing: string[] = [];
-    for (const name of judgingTables(await this.nft('chains', 'inet'))) {
+    for (const name of filteringTables(await this.nft('chains', 'inet'))) {
       missing.push(...missingRules(name, await this.nft('table', 'inet', name), needs));
     }
     return missing;

@@ -9,7 +9,7 @@ interface Judge {
   readonly hook: 'input' | 'forward';
 }
 
-export interface Needs {
+export interface RequiredTraffic {
   readonly bridge: string;
   /** Addresses of pods, of either family. */
   readonly ranges: readonly string[];
@@ -20,7 +20,7 @@ export interface Needs {
 const OTHERS = /^(skein|firewalld|docker|kube-|libvirt)/;
 
 /** Tables with chains that can refuse, in the text of `nft list chains inet`. */
-export function judgingTables(listed: string): string[] {
+export function filteringTables(listed: string): string[] {
   return listed
     .split(/^(?=table )/m)
     .filter((text) => / hook (input|forward) /.test(text))
@@ -56,7 +56,7 @@ function opens(rules: readonly string[], needed: string): boolean {
 }
 
 /** The rules that a table lacks, as commands. `table`: the text of `nft -n list table inet NAME`. */
-export function missingRules(name: string, table: string, { bridge, ranges, ports }: Needs): string[] {
+export function missingRules(name: string, table: string, { bridge, ranges, ports }: RequiredTraffic): string[] {
   const accepted = table.split('\n').filter((line) => /\baccept\b/.test(line) && !line.includes(' hook '));
   const mentions = (text: string) => accepted.some((rule) => rule.includes(text));
   return judgesOf(table).flatMap(({ chain, hook }) => {

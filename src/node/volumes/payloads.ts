@@ -14,7 +14,6 @@ import type { ObjectSource } from './object-source.js';
 import type { TokenSource } from './service-account-tokens.js';
 import { VolumeError } from './volume-error.js';
 
-
 /** The volume is still with another machine: it was waited for already, and the next try waits again. */
 export class VolumeBusyError extends VolumeError {}
 

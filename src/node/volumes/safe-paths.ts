@@ -1,7 +1,6 @@
 /** Names and paths from API objects, parsed before they become part of a path on this machine: stored objects may be invalid. Pure. */
 import { VolumeError } from './volume-error.js';
 
-
 const shown = (text: string) => JSON.stringify(text.slice(0, 300));
 
 /** One component of a path. Throws {@link VolumeError}. */

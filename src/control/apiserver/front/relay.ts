@@ -1,7 +1,16 @@
 /** The front's side of the exchanges: what arrives on its connections becomes messages, and messages become answers. */
 import { Duplex } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import { connectionKeyOf, connectionOf, dropBody, closeAfterResponse, hasNoBody, hasUnsizedBody, sendGoAway, sendWhole } from '../http/exchange.js';
+import {
+  connectionKeyOf,
+  connectionOf,
+  dropBody,
+  closeAfterResponse,
+  hasNoBody,
+  hasUnsizedBody,
+  sendGoAway,
+  sendWhole,
+} from '../http/exchange.js';
 import { LocalFanOut, sendWithin } from '../http/fan-out.js';
 import { FlushSchedule } from '../http/flush-schedule.js';
 import { WriteBatcher } from './write-batcher.js';

@@ -1,7 +1,6 @@
 /** Lets the audit log see what a request carried and what was answered, without standing in the way of either. */
 import type { ApiRequest } from './messages.js';
 
-
 export interface ExchangeObserver {
   /** The whole body, before anything is done with it. */
   body?(bytes: Buffer, contentType: string): void;

@@ -12,9 +12,6 @@ import { RelayedRequest, RelayedResponse } from '../front/relayed-exchange.js';
 import { WebSocketResponse } from './web-socket.js';
 import type { ApiRequest, ApiResponse, Connection } from './messages.js';
 
-
-
-
 function lowerCase(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
 }

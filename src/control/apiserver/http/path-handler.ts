@@ -16,7 +16,6 @@ import { plainFormat } from './negotiation.js';
 import { sendBytes, sendJson, sendObject, sendText } from './response.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
 
-
 export const VERSION = Object.freeze({
   major: '1',
   minor: '32',

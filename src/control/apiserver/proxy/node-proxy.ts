@@ -17,7 +17,8 @@ import { connectionText } from './connection-text.js';
 import { dialWithin } from '../../../base/dial-timeout.js';
 import { forwardedHeaders, forwardExchange, tunnelExchange } from './forwarding.js';
 import type { ResolverDeps } from './service-resolver.js';
-import { forwardedFor,
+import {
+  forwardedFor,
   isPort,
   missingSlash,
   openWeb,
@@ -26,9 +27,10 @@ import { forwardedFor,
   proxiedName,
   serviceTarget,
   showBelow,
-  type ProxiedName, type DialOptions } from './web-proxy.js';
+  type ProxiedName,
+  type DialOptions,
+} from './web-proxy.js';
 import type { ApiRequest, ApiResponse } from '../http/messages.js';
-
 
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {

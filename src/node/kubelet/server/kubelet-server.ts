@@ -22,7 +22,6 @@ import { EVERYTHING, visibilityFor, visiblePods, visibleSummary, type ReadOnlyOp
 import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
 
-
 export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root' | 'volumeUse'> {
   readonly log: Logger;
   /** Goes on with the traces of API servers. */

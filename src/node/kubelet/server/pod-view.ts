@@ -3,7 +3,6 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { ProbeCount } from '../../probes/prober.js';
 import type { Observed } from '../pod-model.js';
 
-
 /** What the server shows: the kubelet. */
 export interface PodView {
   list(): Pod[];

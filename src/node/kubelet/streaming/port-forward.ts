@@ -15,7 +15,6 @@ import type { SpdyStream } from './spdy/stream.js';
 const PROTOCOL = 'portforward.k8s.io';
 const TUNNEL = `SPDY/3.1+${PROTOCOL}`;
 
-
 export function servePortForward(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort): void {
   if (isWebSocket(request)) {
     serveTunnel(request, socket, head, connect);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '../../../../src/host/command.js';
 import { Firewall, refusedPorts } from '../../../../src/node/network/firewall.js';
-import { judgingTables, missingRules } from '../../../../src/node/network/nftables-tables.js';
+import { filteringTables, missingRules } from '../../../../src/node/network/nftables-tables.js';
 
 const settings = { bridge: 'skein0', clusterCidr: '10.244.0.0/16', tcpPorts: [6443, 7443, 10250], vxlanPort: 8472 };
 
@@ -169,7 +169,7 @@ ${accepted.map((rule) => `\t\t${rule}\n`).join('')}\t}
     it('is found among those of others', () => {
       const own = table().replaceAll('inet filter', 'inet skein-policy');
       const open = table().replaceAll('inet filter', 'inet mangle').replaceAll(' hook ', ' at ');
-      assert.deepEqual(judgingTables(own + table() + open), ['filter']);
+      assert.deepEqual(filteringTables(own + table() + open), ['filter']);
     });
 
     it('is told of the rules that it lacks, ready to be typed', () => {
