@@ -79,7 +79,7 @@ describe('how a merge decides in a cluster', function () {
     });
 
   rule(
-    'a Pod bound on both sides: one binding stands, that of the part that takes the other in; reported',
+    'a Pod bound to a different node on each side: the binding that the leading partition made wins; reported',
     async () => {
       await split(false);
       await bind(2, 'p2');
@@ -92,7 +92,7 @@ describe('how a merge decides in a cluster', function () {
   );
 
   rule(
-    'a Pod or Node of the part that takes the other in, changed by the other: the part that has the node decides; reported',
+    'a Pod or Node of the leading partition, changed by the other side: the side that has the node wins; reported',
     async () => {
       await split(true);
       await patch(0, 'pods', 'pod', { metadata: { labels: { b: 'home' } } });
@@ -108,7 +108,7 @@ describe('how a merge decides in a cluster', function () {
   );
 
   rule(
-    'a Node of that part tainted, or its Pod deleted, by the other, which cannot reach it: taken back; of taints nothing is reported',
+    'a Node of the leading partition tainted, or its Pod deleted, by the side that cannot reach it: undone; taints are not reported',
     async () => {
       await split(true);
       const taints = [{ key: 'node.kubernetes.io/unreachable', effect: 'NoExecute' }];
@@ -128,7 +128,7 @@ describe('how a merge decides in a cluster', function () {
   );
 
   rule(
-    'a Pod deleted by the part that takes the other in, while it ran in the other: stays deleted; reported if it was changed there',
+    'a Pod deleted by the leading partition while it ran on the other side: stays deleted; reported if it was changed there',
     async () => {
       await split(true, 'p2');
       await patch(2, 'pods', 'pod', { metadata: { labels: { a: 'far' } } });
@@ -143,7 +143,7 @@ describe('how a merge decides in a cluster', function () {
   );
 
   rule(
-    'a quota used up on both sides: all that was created stays; nothing more is admitted until there is room',
+    'a quota used up on both sides: all objects are kept; no more are admitted until usage is below the quota',
     async () => {
       await split(false);
       const quota = {
@@ -173,7 +173,7 @@ describe('how a merge decides in a cluster', function () {
     },
   );
 
-  rule('what needs a majority: written on one side only (503 on the other), and as that side has it', async () => {
+  rule('an object that needs a majority: the majority’s version wins; the other side gets 503', async () => {
     await split(false);
     const majority = (name: string) => {
       const object = configMap(name, { k: '1' });

@@ -92,7 +92,7 @@ describe('repairs after a merge', function () {
 
   it('leave an address, a port and a network to who had them first, and tell the others', async () => {
     assertDocumented(
-      'in a cluster, one ClusterIP, NodePort or pod CIDR given away on both sides: who was created first keeps it; the other gets a new one, with an Event `Reallocated`',
+      'in a cluster, one ClusterIP, NodePort or pod CIDR allocated on both sides: the older object keeps it; the other gets a new one and a `Reallocated` Event',
     );
     await create(0, 'services', withAddress('a', 30_080, '10.96.0.50'));
     await create(0, 'services', withAddress('e', 30_083, '10.96.0.51'));

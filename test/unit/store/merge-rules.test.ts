@@ -105,7 +105,7 @@ const names = (values: unknown) => (values as { name: string }[]).map(({ name })
 
 const RULES: readonly Rule[] = [
   {
-    rule: 'different fields of one object: both changes stand',
+    rule: 'different fields of one object: both changes are kept',
     key: DEPLOYMENT,
     base: deployment('a'),
     ours: [[20, (d) => (d.spec['replicas'] = 5)]],
@@ -114,7 +114,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'the same field: the later write stands, whichever side has more of them; reported',
+    rule: 'the same field: the later write wins, however often either side wrote; reported',
     key: DEPLOYMENT,
     base: deployment('a'),
     ours: [
@@ -127,7 +127,7 @@ const RULES: readonly Rule[] = [
     reports: ['spec.replicas: 7 over 5'],
   },
   {
-    rule: 'the same field in the same millisecond: the id of the writer decides, the same everywhere; reported',
+    rule: 'the same field in the same millisecond: the id of the writer breaks the tie, equally on all peers; reported',
     key: CONFIG,
     base: { data: { k: '0' } },
     ours: [[20, { data: { k: 'a' } }]],
@@ -136,7 +136,7 @@ const RULES: readonly Rule[] = [
     reports: ['data.k: "b" over "a"'],
   },
   {
-    rule: 'the same field to the same value: it stands; nothing to report',
+    rule: 'the same field to the same value: it is kept; not reported',
     key: CONFIG,
     base: { data: { k: '0' } },
     ours: [[20, { data: { k: 'x' } }]],
@@ -145,7 +145,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'a field removed on one side, unchanged on the other: it is gone',
+    rule: 'a field removed on one side, unchanged on the other: it is removed',
     key: CONFIG,
     base: { data: { k: '0', other: '0' } },
     ours: [[20, { data: { other: '0' } }]],
@@ -154,7 +154,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'a field removed on one side, changed on the other: the change stands, whichever is later',
+    rule: 'a field removed on one side, changed on the other: the change wins, even if the removal was later',
     key: CONFIG,
     base: { data: { k: '0', other: '0' } },
     ours: [[40, { data: { other: '0' } }]],
@@ -163,7 +163,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'scaled on one side, rolled out on the other: both',
+    rule: 'scaled on one side, rolled out on the other: both changes are kept',
     key: DEPLOYMENT,
     base: deployment('a'),
     ours: [[20, (d) => Object.assign(d, { spec: { ...d.spec, replicas: 9 } })]],
@@ -175,7 +175,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'maps (labels, annotations, data): key by key',
+    rule: 'maps (labels, annotations, data): merged by key',
     key: CONFIG,
     base: { metadata: { labels: { a: '0', b: '0' } }, data: { x: '0' } },
     ours: [[20, (c) => Object.assign(labels(c, { a: '1', mine: '1' }), { annotations: { n: '1' } })]],
@@ -187,7 +187,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'a Secret: as other data, key by key; its values are in no Event',
+    rule: 'a Secret: merged by key; no Event shows its values',
     key: '/secrets/d/web',
     base: { data: { user: 'a', password: 'b' } },
     ours: [[20, { data: { user: 'a', password: 'c' } }]],
@@ -196,7 +196,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'associative lists of containers: container by container, field by field',
+    rule: 'associative lists of containers: merged by container name, then by field',
     key: DEPLOYMENT,
     base: deployment('a', 'b'),
     ours: [[20, (d) => Object.assign(containersOf(d)[0] as Container, { image: 'a:2' })]],
@@ -213,7 +213,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'entries of an associative list removed on one side, added on the other: both',
+    rule: 'entries of an associative list removed on one side, added on the other: both changes are kept',
     key: DEPLOYMENT,
     base: deployment('a', 'b'),
     ours: [[20, (d) => containersOf(d).shift()]],
@@ -222,7 +222,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'other entries of associative lists (ports by port and protocol, env by name): each entry is one value',
+    rule: 'other entries of associative lists (ports by port and protocol, env by name): each entry is atomic',
     key: SERVICE,
     base: service({ port: 80, protocol: 'TCP', targetPort: 8080 }, { port: 53, protocol: 'UDP' }),
     ours: [[20, service({ port: 80, protocol: 'TCP', targetPort: 9000 }, { port: 53, protocol: 'UDP' })]],
@@ -247,7 +247,7 @@ const RULES: readonly Rule[] = [
     ],
   },
   {
-    rule: 'the order of an associative list: that of the later write; what it does not know follows',
+    rule: 'the order of an associative list: that of the later write; entries that it lacks come last',
     key: DEPLOYMENT,
     base: deployment('a', 'b', 'c'),
     ours: [[20, (d) => containersOf(d).push({ name: 'z', image: 'z:1' })]],
@@ -256,7 +256,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'atomic lists and structures (command, a label selector): one value, the later',
+    rule: 'atomic lists and structures (command, a label selector): the later write replaces the entire value',
     key: DEPLOYMENT,
     base: deployment('a'),
     ours: [[20, (d) => Object.assign(containersOf(d)[0] as Container, { command: ['x', 'y'] })]],
@@ -265,7 +265,7 @@ const RULES: readonly Rule[] = [
     reports: ['spec.template.spec.containers[name=a].command: ["z"] over ["x","y"]'],
   },
   {
-    rule: 'finalizers: a set; each side’s additions and removals stand',
+    rule: 'finalizers: merged as a set; additions and removals of both sides are kept',
     key: CONFIG,
     base: { metadata: { finalizers: ['x/one', 'x/two'] } },
     ours: [[20, (c) => Object.assign(c.metadata, { finalizers: ['x/two', 'x/mine'] })]],
@@ -274,7 +274,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'owner references: by uid; each side’s additions and removals stand',
+    rule: 'owner references: merged by uid; additions and removals of both sides are kept',
     key: CONFIG,
     base: { metadata: { ownerReferences: [owner('old')] } },
     ours: [[20, (c) => Object.assign(c.metadata, { ownerReferences: [owner('old'), owner('mine')] })]],
@@ -283,7 +283,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'managedFields: united, entry by entry',
+    rule: 'managedFields: the union of both sides, for each manager',
     key: CONFIG,
     base: { data: { k: '0' } },
     ours: [[20, (c) => Object.assign(c.metadata, { managedFields: [entry('a', 'f:x')] }, { labels: { a: '1' } })]],
@@ -299,7 +299,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'the annotation `skein.dev/partition`: as any annotation; to and from `majority` only one side can change it',
+    rule: 'the annotation `skein.dev/partition`: like any annotation; only a majority can change it to or from `majority`',
     key: DEPLOYMENT,
     base: deployment('a'),
     ours: [[20, (d) => Object.assign(d.metadata, { annotations: { [PARTITION_ANNOTATION]: 'hold' } })]],
@@ -308,7 +308,7 @@ const RULES: readonly Rule[] = [
     reports: ['metadata.annotations[skein.dev/partition]: "replicate" over "hold"'],
   },
   {
-    rule: 'custom resources: maps key by key; every list is one value, whatever its `x-kubernetes-list-type`',
+    rule: 'custom resources: maps are merged by key; every list is atomic, whatever its `x-kubernetes-list-type`',
     key: 'example.com/widgets/d/web',
     base: { spec: { size: 1, parts: [{ name: 'a' }], more: { deep: 1 } } },
     ours: [[20, (w) => Object.assign(w.spec, { size: 2, parts: [{ name: 'a' }, { name: 'b' }] })]],
@@ -317,7 +317,7 @@ const RULES: readonly Rule[] = [
     reports: ['spec.parts: [{"name":"c"}] over [{"name":"a"},{"name":"b"}]'],
   },
   {
-    rule: 'status: the later one, whole; counted, not listed',
+    rule: 'status: the later status replaces the other; counted, but not listed',
     key: DEPLOYMENT,
     base: { ...deployment('a'), status: { replicas: 1 } },
     ours: [[40, { status: { replicas: 2, readyReplicas: 2 } }]],
@@ -326,7 +326,7 @@ const RULES: readonly Rule[] = [
     reports: ['status.replicas: 2 over 3', 'status.readyReplicas: 2 over nothing'],
   },
   {
-    rule: 'status on one side, spec on the other: both',
+    rule: 'status on one side, spec on the other: both changes are kept',
     key: DEPLOYMENT,
     base: { ...deployment('a'), status: { replicas: 1 } },
     ours: [[40, { status: { replicas: 2 } }]],
@@ -335,7 +335,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'what machines make (Pods, ReplicaSets, EndpointSlices, …): metadata, spec and status are one value each, the later; reported',
+    rule: 'kinds that controllers write (Pods, ReplicaSets, EndpointSlices, …): metadata, spec and status are each atomic, and the later wins; reported',
     key: POD,
     base: { metadata: { labels: { a: '0' } }, spec: { x: 1 } },
     ours: [[20, (p) => labels(p, { mine: '1' })]],
@@ -356,7 +356,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'deleted on one side, changed on the other: deleted, whichever is later; reported with the whole object',
+    rule: 'deleted on one side, changed on the other: deleted, even if the change was later; reported with the full object',
     key: CONFIG,
     base: { data: { k: '0' } },
     ours: [[20, null]],
@@ -365,7 +365,7 @@ const RULES: readonly Rule[] = [
     reports: [': nothing over the object'],
   },
   {
-    rule: 'a deletion begun on one side (finalizers, grace): goes on',
+    rule: 'terminating on one side (finalizers, grace period): the deletion continues',
     key: CONFIG,
     base: { metadata: { finalizers: ['x/y'] }, data: { k: '0' } },
     ours: [[20, (c) => Object.assign(c.metadata, { deletionTimestamp: 'T' })]],
@@ -374,7 +374,7 @@ const RULES: readonly Rule[] = [
     reports: [],
   },
   {
-    rule: 'deleted and created anew on one side, changed on the other: the new object; reported with the whole old one',
+    rule: 'deleted and recreated on one side, changed on the other: the new object wins; reported with the full old object',
     key: CONFIG,
     base: { data: { k: '0' } },
     ours: [
@@ -386,7 +386,7 @@ const RULES: readonly Rule[] = [
     reports: [': the object over the object'],
   },
   {
-    rule: 'created on both sides under one name: one object, merged field by field; the uid of the earlier; reported',
+    rule: 'created on both sides under one name: merged by field into one object with the earlier uid; reported',
     key: CONFIG,
     ours: [[20, { metadata: { uid: 'first' }, data: { a: '1', both: 'early' } }]],
     theirs: [[30, { metadata: { uid: 'second' }, data: { b: '2', both: 'late' } }]],
@@ -394,7 +394,7 @@ const RULES: readonly Rule[] = [
     reports: ['data.both: "late" over "early"'],
   },
   {
-    rule: 'deleted and created anew on both sides: one object, as if created on both',
+    rule: 'deleted and recreated on both sides: merged as if created on both sides',
     key: CONFIG,
     base: { data: { k: '0' } },
     ours: [
