@@ -1,9 +1,8 @@
 /** Programs of benchmarks, compiled as what users install is: for the loader that runs these scripts, each closure costs a name. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
-import { withSharedShapes } from '../release.d/shared-shapes.mjs';
 
 const THREAD = /new Worker\(new URL\('(\.[^']+)\.js'/g;
 
@@ -36,6 +35,5 @@ export async function compiled(name: string, beside = import.meta.url): Promise<
     logLevel: 'warning',
     plugins: [placed],
   });
-  writeFileSync(outfile, withSharedShapes(readFileSync(outfile, 'utf8')));
   return outfile;
 }

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildUi } from '../build-ui.mjs';
 import { bundledPackages, sbomOf } from './sbom.mjs';
-import { withSharedShapes } from './shared-shapes.mjs';
+import { checkPatchedVersions } from './patched-versions.mjs';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const source = join(root, 'src');
@@ -92,19 +92,6 @@ const lazyHttp = {
   },
 };
 
-/** libp2p sorts addresses and protocols only to compare two lists: any order does, and that of a language costs 2.6 MB of its tables. */
-const plainOrder = {
-  name: 'plain-order',
-  setup({ onLoad }) {
-    onLoad({ filter: /@libp2p\/peer-(store|record)\/dist\/.*\.js$/ }, ({ path }) => {
-      const text = readFileSync(path, 'utf8');
-      const plain = text.replaceAll(/\b(a(?:\.multiaddr)?(?:\.toString\(\))?)\.localeCompare\(/g, 'compareText($1, ');
-      const order = JSON.stringify(join(source, 'base/text-order.ts'));
-      return plain === text ? undefined : { contents: `import { compareText } from ${order};${plain}` };
-    });
-  },
-};
-
 const options = {
   bundle: true,
   platform: 'node',
@@ -118,6 +105,7 @@ const options = {
   absWorkingDir: root,
   outdir: target,
 };
+checkPatchedVersions(root);
 rmSync(target, { recursive: true, force: true });
 const { metafile } = await build({
   ...options,
@@ -133,7 +121,7 @@ const { metafile } = await build({
       `__dirname=SKEIN_BUNDLE,__filename=SKEIN_BUNDLE+'x.js';`,
     ].join(''),
   },
-  plugins: [ownModules, besides, lazyHttp, plainOrder],
+  plugins: [ownModules, besides, lazyHttp],
 });
 const { metafile: ofRare } = await build({
   ...options,
@@ -142,17 +130,6 @@ const { metafile: ofRare } = await build({
   outExtension: { '.js': '.cjs' },
   plugins: [besides],
 });
-
-for (const file of Object.keys(metafile.outputs)) {
-  writeFileSync(join(root, file), withSharedShapes(readFileSync(join(root, file), 'utf8')));
-}
-
-// One letter that is not in Latin-1 (esbuild leaves those of regular expressions), and the whole text takes twice its memory.
-for (const file of Object.keys({ ...metafile.outputs, ...ofRare.outputs })) {
-  const text = readFileSync(join(root, file), 'utf8');
-  const escaped = text.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
-  if (escaped !== text) writeFileSync(join(root, file), escaped);
-}
 
 const { metafile: ofDashboard } = await buildUi(join(target, 'ui'));
 cpSync(join(source, 'api/data'), join(target, 'api/data'), { recursive: true });

@@ -1,25 +1,8 @@
 /**
- * For processes that do little on machines that have little: the JavaScript engine keeps its space for new objects small, and code short rather than
- * fast. What it has taken before it keeps, so this comes first.
+ * Memory settings: the C allocator's for every agent, and V8 flags for a witness (ADR 39). V8 keeps memory that it already has, so
+ * these must be applied first.
  */
 import { setFlagsFromString } from 'node:v8';
-
-/** How V8 is told to wait four times as long as by default, by Node.js' major version; the flags come and go. */
-const WAIT_TO_OPTIMIZE: Readonly<Record<string, string>> = {
-  20: '--interrupt-budget=270336',
-  24: '--invocation-count-for-turbofan=12000',
-};
-
-/**
- * For agents, whose start runs much code a few times and then never again. The optimizing compiler takes memory that it does not give back,
- * so it waits until code has run four times as often as by default, which a busy agent reaches in seconds. Code that nobody has run
- * for a while is forgotten.
- */
-export function compileLess(): void {
-  const wait = WAIT_TO_OPTIMIZE[process.versions.node.split('.', 1)[0] ?? ''];
-  if (wait) setFlagsFromString(wait);
-  setFlagsFromString('--bytecode-old-age=1');
-}
 
 /** The C library gives back what was freed, and has one pool of it for all threads; it takes this from the environment alone. */
 export const ALLOCATOR = {
@@ -59,5 +42,5 @@ export function keepAllocatorToItself(): void {
 }
 
 export function saveMemory(): void {
-  for (const flag of FRUGAL) setFlagsFromString(flag);
+  for (const flag of [...FRUGAL, '--bytecode-old-age=1']) setFlagsFromString(flag);
 }

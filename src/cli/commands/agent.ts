@@ -3,10 +3,9 @@ import { Option, type Command } from 'commander';
 import { settingGroups } from '../../agent/config-groups.js';
 import { runsPods, agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
 import { raisePriority } from '../../host/priority.js';
-import { compileWhatIsBusy } from '../../host/busy-code.js';
 import { systemClock } from '../../base/clock.js';
 import { keepCompiledCode } from '../../host/compiled-code.js';
-import { compileLess, keepAllocatorToItself, restartFrugal, saveMemory } from '../../host/frugal-memory.js';
+import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../host/frugal-memory.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { systemCommand } from '../../host/command.js';
@@ -106,11 +105,10 @@ async function runUntilStopped(
   // Before the agent is loaded: that takes longest when the machine is busy.
   if (runsPods(config)) raisePriority(config.niceness);
   hideToken(flags['join']);
-  compileLess();
   if (config.witness) {
     restartFrugal();
     saveMemory();
-  } else compileWhatIsBusy(systemClock);
+  }
   keepAllocatorToItself();
   // A full agent does this in its own thread.
   if (config.witness) keepCompiledCode(config.dataDir);

@@ -6,7 +6,14 @@
  * the yamux specification suggests. The bytes on the wire are those of the protocols; peers without this understand them.
  */
 import type { ConnectionEncrypter, SecuredConnection, Stream } from '@libp2p/interface';
-import { receiveDirectly, sendDirectly, type ByteList } from './stream-fast-path.js';
+
+/** What is used of the `Uint8ArrayList` that libp2p passes. */
+interface ByteList {
+  readonly byteLength: number;
+  subarray(): Uint8Array;
+  consume(bytes: number): void;
+  append(bytes: Uint8Array | ByteList): void;
+}
 
 interface SendResult {
   readonly sentBytes: number;
@@ -63,16 +70,6 @@ function batchSends(stream: object): void {
   };
 }
 
-/**
- * libp2p's noise finds that no further message has come by an exception, with its stack, after every read. Told that one of no
- * length follows, it waits for the two bytes that say so, which comes to the same.
- */
-function readWithoutExceptions(stream: object): void {
-  const { decoder } = stream as { decoder?: { lengthDecoder?: (bytes: ByteList) => number } };
-  const decode = decoder?.lengthDecoder;
-  if (decode) decoder.lengthDecoder = (bytes) => (bytes.byteLength < 2 ? 0 : decode(bytes));
-}
-
 /** The encrypter, with batched sends on what it has secured. */
 export function batchedSends<Components>(
   encrypter: (components: Components) => ConnectionEncrypter,
@@ -85,19 +82,12 @@ export function batchedSends<Components>(
       joinSends(raw);
       joinSends(secured.connection);
       batchSends(secured.connection);
-      readWithoutExceptions(secured.connection);
-      // Both take all that they are given: the one as a single piece, the other into its batch.
-      for (const stream of [raw, secured.connection]) sendDirectly(stream);
-      receiveDirectly(secured.connection);
       return secured;
     };
     const secure =
       (handshake: ConnectionEncrypter['secureInbound']): ConnectionEncrypter['secureInbound'] =>
-      async (raw, options) => {
-        // Before the cipher begins to listen.
-        receiveDirectly(raw);
-        return batched(raw, await handshake(raw, options));
-      };
+      async (raw, options) =>
+        batched(raw, await handshake(raw, options));
     inner.secureInbound = secure(secureInbound);
     inner.secureOutbound = secure(secureOutbound);
     return inner;

@@ -7,7 +7,6 @@ import type { Clock } from '../../base/clock.js';
 import type { PeerInfo } from '../transport.js';
 import { announceHalfWindows } from './batched-sends.js';
 import { frame, FrameReader, FrameWriter } from './frames.js';
-import { receiveDirectly } from './stream-fast-path.js';
 
 export const CHANNEL_PROTOCOL = '/skein/channel/1';
 const MAX_CHANNEL_NAME_BYTES = 256;
@@ -79,7 +78,6 @@ export function readChannel(
   maxMessageBytes: number,
   onMessage: (channel: string, message: Uint8Array) => void,
 ): void {
-  receiveDirectly(stream);
   let channel: string | undefined;
   const onFrame = (message: Uint8Array) => {
     if (channel !== undefined) onMessage(channel, message);

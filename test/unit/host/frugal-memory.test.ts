@@ -46,9 +46,7 @@ describe('saving memory', function () {
   });
 
   it('keeps the space for new objects small', async () => {
-    const frugal = await newSpace(
-      `const { compileLess, saveMemory } = await import(${JSON.stringify(MODULE)}); compileLess(); saveMemory();`,
-    );
+    const frugal = await newSpace(`const { saveMemory } = await import(${JSON.stringify(MODULE)}); saveMemory();`);
     assert.ok(frugal * 4 <= (await newSpace('')), String(frugal));
   });
 });

@@ -34,24 +34,6 @@ describe('what is sent to a peer', () => {
     return round;
   }
 
-  it('passes the streams of libp2p without an event for each', async () => {
-    const round = await connected();
-    // eslint-disable-next-line @typescript-eslint/unbound-method -- put back below, and called on the target it is for
-    const dispatch = EventTarget.prototype.dispatchEvent;
-    let events = 0;
-    EventTarget.prototype.dispatchEvent = function (this: EventTarget, event: Event) {
-      events++;
-      return dispatch.call(this, event);
-    };
-    try {
-      for (let i = 0; i < ROUNDS; i++) await round();
-    } finally {
-      EventTarget.prototype.dispatchEvent = dispatch;
-    }
-    // Channels still say that they have sent all, three times in a round; the usual way takes fifteen.
-    assert.ok(events < 4 * ROUNDS, `${events} events for ${ROUNDS} rounds`);
-  });
-
   it('arrives whole and in order over a way that takes little at a time', async () => {
     const [one, two] = peers as [Libp2pTransport, Libp2pTransport];
     const [host = '', port] = (two.self.addresses[0] ?? '').split(':');

@@ -1,1 +1,0 @@
-export function withSharedShapes(program: string): string;
