@@ -26,7 +26,8 @@ import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
 import { createApi } from './api.js';
 import type { AgentBase } from './base.js';
-import { runsPods, type AgentConfig } from './config.js';
+import type { AgentConfig } from './config.js';
+import { runsPods } from './config-values.js';
 import { createContainment, failStopClock, surviveUncaughtErrors, type WatchdogLink } from './containment.js';
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
@@ -166,7 +167,10 @@ async function assemble(
     request: () => ({ ...names(), serviceIp: kubernetesIp(identity.serviceCidr) }),
     lifeMs: config.certificateHours * 3_600_000,
   });
-  const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, store, registry);
+  // Loaded on demand: the policy's schema costs memory.
+  const audit =
+    config.auditPolicyFile === undefined ? undefined : (await import('./audit.js')).createAudit(base, config);
+  const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, store, registry, audit);
   const { nodeName, peerId } = identity;
   const apiDeps = { ...base, client: api.client };
   const containment = createContainment(

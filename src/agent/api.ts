@@ -35,7 +35,7 @@ import type { AgentBase } from './base.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import { Upgrades } from '../admin/upgrades.js';
 import type { AgentConfig } from './config.js';
-import { createAudit } from './audit.js';
+import type { Audit } from './audit.js';
 import { ClusterFigures } from '../admin/cluster-metrics.js';
 import { processHarm } from '../admin/chaos.js';
 import { Dashboard, dashboardPeers } from '../admin/dashboard.js';
@@ -86,6 +86,7 @@ export function createApi(
   mesh: Mesh,
   { replica, writes }: Store,
   registry: KindRegistry,
+  audit: Audit | undefined,
 ): Api {
   const { clock, random, metrics } = base;
   const { identity } = enrolment;
@@ -112,7 +113,6 @@ export function createApi(
   });
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));
   const resourceMetrics = new ResourceMetrics({ reads, clock, sampler });
-  const audit = createAudit(base, config);
   const figures = new ClusterFigures(clock, replica, registry);
   return {
     ...pipeline,

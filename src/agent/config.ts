@@ -14,6 +14,7 @@ import { canonicalNetwork } from '../node/ingress/emitter.js';
 import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
 import { readTextFile } from '../base/text.js';
 import { originPatternProblem } from '../control/apiserver/http/cross-origin.js';
+import { DEFAULT_DATA_DIR } from './config-values.js';
 
 const integer = z.coerce.number({ error: 'must be a number' }).int('must be a whole number');
 const port = integer.min(0, 'must be a port from 0 to 65535').max(65_535, 'must be a port from 0 to 65535');
@@ -82,7 +83,7 @@ const thresholds = z.string().superRefine((text, context) => {
 
 export const agentConfigSchema = z.strictObject({
   name: nodeName.default(() => hostname().toLowerCase()).describe('Name of this node, unique in the cluster'),
-  dataDir: z.string().min(1).default('/var/lib/skein').describe('Directory for the store, keys, pod files and volumes'),
+  dataDir: z.string().min(1).default(DEFAULT_DATA_DIR).describe('Directory for the store, keys, pod files and volumes'),
   address: ipv4
     .optional()
     .describe(
@@ -312,10 +313,6 @@ export const agentConfigSchema = z.strictObject({
 });
 
 export type AgentConfig = Readonly<z.output<typeof agentConfigSchema>>;
-
-/** Whether pods are containers with addresses of their own. */
-export const runsPods = ({ runtime }: Pick<AgentConfig, 'runtime'>): boolean =>
-  runtime === 'docker' || runtime === 'containerd';
 
 /** A setting that cannot be used; one line that names it. */
 export class ConfigError extends Error {

@@ -11,7 +11,7 @@ import { NetlinkRelay } from '../node/network/netlink/relay.js';
 import { NodeNetwork } from '../node/network/network.js';
 import { createProxy } from '../node/proxy/proxy.js';
 import { DnsHeartbeat } from '../node/proxy/dns-heartbeat.js';
-import { runsPods } from './config.js';
+import { runsPods } from './config-values.js';
 import { dnsIp } from './identity.js';
 import { machinePorts } from './machine-ports.js';
 import { type NodeDeps } from './kubelet.js';

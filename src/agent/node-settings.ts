@@ -2,7 +2,7 @@
 import type { KernelEvents } from '../node/network/kernel-events.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
-import { type AgentConfig } from './config.js';
+import type { AgentConfig } from './config.js';
 import { type KubeletAccess } from '../security/authz/kubelet-access.js';
 import type { MachineAddress } from '../host/machine-address.js';
 

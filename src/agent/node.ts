@@ -10,7 +10,7 @@ import { createEventRecorder } from '../client/event-recorder.js';
 import { AddressHolder } from '../node/addresses/address-holder.js';
 import { NodeNetwork } from '../node/network/network.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import { runsPods } from './config.js';
+import { runsPods } from './config-values.js';
 import { nodeReference } from './eviction.js';
 import { createIngress } from './ingress.js';
 import { type NodeDeps } from './kubelet.js';

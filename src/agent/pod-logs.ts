@@ -8,9 +8,8 @@ import { LogFeed } from '../node/logs/log-feed.js';
 import { podLogsHandler } from '../node/logs/logs-server.js';
 import { PodLogs } from '../node/logs/pod-logs.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import { agentConfigSchema, type AgentConfig } from './config.js';
-
-const DEFAULT_DATA_DIR = agentConfigSchema.shape.dataDir.parse(undefined);
+import type { AgentConfig } from './config.js';
+import { DEFAULT_DATA_DIR } from './config-values.js';
 
 /** Agents with a data directory of their own (several on one machine, tests) keep their logs apart. */
 export const logDirectoryOf = ({ logDirectory, dataDir }: Pick<AgentConfig, 'logDirectory' | 'dataDir'>): string =>

@@ -6,7 +6,7 @@ import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';
 import { shellProgram } from '../node/runtime/fake/shell-program.js';
 import { ProcessRuntime } from '../node/runtime/process/process-runtime.js';
 import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
-import { type AgentConfig } from './config.js';
+import type { AgentConfig } from './config.js';
 import { type NodeDeps } from './kubelet.js';
 
 export function createRuntime(

@@ -1,7 +1,8 @@
 /** `skein agent`: every setting of the agent's schema is a flag, an environment variable and a key of the file. */
 import { Option, type Command } from 'commander';
 import { settingGroups } from '../../agent/config-groups.js';
-import { runsPods, agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
+import { runsPods } from '../../agent/config-values.js';
+import { agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
 import { raisePriority } from '../../host/priority.js';
 import { systemClock } from '../../base/clock.js';
 import { keepCompiledCode } from '../../host/compiled-code.js';
