@@ -71,12 +71,16 @@ async function forward(
   const { input } = data;
   try {
     const target = await connect(port);
+    // The client has reset the stream meanwhile.
+    if (data.destroyed) target.destroy();
     const close = () => {
       if (!data.writableEnded) data.end();
       if (!error.writableEnded) error.end();
     };
     target.on('error', close);
     target.on('close', close);
+    // Input that nobody reads would stop all streams of the session.
+    target.on('close', () => input.destroy());
     target.on('end', close);
     data.on('close', () => target.destroy());
     data.on('error', () => target.destroy());

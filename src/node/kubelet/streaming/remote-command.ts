@@ -162,6 +162,8 @@ function serveOnSpdy(
       resize: resize ? sizesOf(resize.input) : none(),
       signal: abort.signal,
     });
+    // Input that nobody reads would stop the session, and a client that is blocked in a write cannot close.
+    stdin?.input.destroy();
     const text =
       protocol === 'v4.channel.k8s.io'
         ? JSON.stringify(outcome(result))

@@ -25,6 +25,13 @@ const echo: RemoteRun = async ({ stdin, onStdout, onStderr }) => {
   return 3;
 };
 
+function closingAtFirstByte(): Duplex {
+  const target = new PassThrough();
+  return target.once('data', () => target.destroy());
+}
+/** More than a session and the kernel buffer together. */
+const UNREAD_BYTES = 15 << 20;
+
 describe('streaming', () => {
   let server: Server;
   let url: string;
@@ -36,8 +43,11 @@ describe('streaming', () => {
     server.on('upgrade', (incoming, socket, head) => {
       upgrades.push(socket);
       if (incoming.url === '/exec') serveRemoteCommand(incoming, socket, head, OPTIONS, echo, systemClock);
-      else {
+      else if (incoming.url === '/exec-true') {
+        serveRemoteCommand(incoming, socket, head, OPTIONS, () => Promise.resolve(0), systemClock);
+      } else {
         servePortForward(incoming, socket, head, (port) => {
+          if (port === 82) return Promise.resolve(closingAtFirstByte());
           if (port !== 80) return Promise.reject(new Error('refused'));
           return Promise.resolve(new PassThrough());
         });
@@ -61,7 +71,8 @@ describe('streaming', () => {
     asking.end();
     const [answer, socket] = (await once(asking, 'upgrade')) as [{ headers: Record<string, string> }, Duplex];
     assert.equal(answer.headers['x-stream-protocol-version'], protocol);
-    return new SpdyClient(socket);
+    // The server may reset the connection when a test ends.
+    return new SpdyClient(socket.on('error', () => undefined));
   }
 
   it('runs a command over SPDY and tells its exit code', async () => {
@@ -101,6 +112,23 @@ describe('streaming', () => {
     error.resume();
     data.end(Buffer.alloc(300_000, 'x'));
     assert.equal((await text(data)).length, 300_000);
+  });
+
+  it('goes on forwarding after a target has closed in the middle of an upload', async () => {
+    const connection = await upgraded('/forward', 'portforward.k8s.io');
+    const open = (port: string) => {
+      connection.open({ port, requestid: port, streamtype: 'error' }).resume();
+      return connection.open({ port, requestid: port, streamtype: 'data' });
+    };
+    open('82').resume().end(Buffer.alloc(UNREAD_BYTES));
+    assert.equal(await text(open('80').end('next')), 'next');
+  });
+
+  it('discards the input of a command that has exited, so that the client can finish', async () => {
+    const connection = await upgraded('/exec-true', 'v4.channel.k8s.io');
+    const [error, stdin] = ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) => connection.open({ streamtype }));
+    const [status] = await Promise.all([text(error!), once(stdin!.end(Buffer.alloc(UNREAD_BYTES)), 'finish')]);
+    assert.match(status, /Success/);
   });
 
   it('says on the error stream why a port cannot be reached', async () => {
