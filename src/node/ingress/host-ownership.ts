@@ -6,7 +6,7 @@
  * certificate. Routes of one Gateway count as one party, because the Gateway's `allowedRoutes` admitted them. Pure.
  */
 import { literalPrefix } from '../../api/gateway/regex.js';
-import { oldestFirst } from './routes.js';
+import { hasAccessControl, oldestFirst } from './routes.js';
 import type { Certificate, Origin, Problem, Route, RoutingTable } from './routes.js';
 
 const ACME_PATH = '/.well-known/acme-challenge/';
@@ -129,21 +129,32 @@ function scopeOf({ match, path }: Route): string {
   return `${path.slice(0, end)}/`;
 }
 
-/** The routes that one site already has. Exact paths are tried first, then patterns, then the longest prefix. */
+/** The routes that one site already has. Exact paths are tried first, then the longest pattern, then the longest prefix. */
 class SitePaths {
   private readonly exact = new Map<string, Origin>();
   private readonly others = new Map<string, Origin>();
+  /** By scope, the length of its shortest pattern; 0 if it has a prefix path, which is tried after every pattern. */
+  private readonly shortest = new Map<string, number>();
 
   add(route: Route): void {
     const [paths, key] = route.match === 'exact' ? [this.exact, route.path] : [this.others, scopeOf(route)];
     if (!paths.has(key)) paths.set(key, route.origin);
+    if (route.match === 'exact') return;
+    const length = route.match === 'regex' ? route.path.length : 0;
+    this.shortest.set(key, Math.min(length, this.shortest.get(key) ?? Infinity));
   }
 
   isTaken(route: Route): boolean {
     const isForeign = (origin: Origin | undefined) => origin !== undefined && !isRelated(origin, route.origin);
     const scope = scopeOf(route);
     if (route.match === 'regex') {
-      return [...this.others].some(([older, origin]) => isForeign(origin) && older.toLowerCase().startsWith(scope));
+      // `/(.*)` only gets what `/api/(.*)` leaves. But with an access control, a pattern can refuse any request in its scope.
+      const mayFollow = !hasAccessControl(route.options);
+      const follows = (older: string) =>
+        mayFollow && older.length > scope.length && (this.shortest.get(older) ?? 0) > route.path.length;
+      return [...this.others].some(
+        ([older, origin]) => isForeign(origin) && older.toLowerCase().startsWith(scope) && !follows(older),
+      );
     }
     return isForeign(this.others.get(scope)) || (route.match === 'exact' && isForeign(this.exact.get(route.path)));
   }

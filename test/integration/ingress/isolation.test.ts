@@ -33,7 +33,10 @@ describe('Ingresses of several namespaces', function () {
     await bench.ingress('shop', { host, service: 'a', tls: { secretName: 'rsa' } }, { 'ssl-redirect': 'false' });
     await bench.ingress('api', { host: 'api.com', service: 'a', path: '/v1' });
     await bench.ingress('private', { host: '*.private.com', service: 'a' }, { 'shared-with': 'friends' });
+    await bench.ingress('backend', { host: 'split.com', service: 'a', path: '/api(/|$)(.*)' }, regex);
 
+    await newer('frontend', 'split.com', regex, { path: '/(.*)' });
+    await newer('padded', 'split.com', regex, { path: '/(.*)(longer)?(still)?' });
     await newer('canary', host, { canary: 'true', 'canary-weight': '100' });
     await newer('ecdsa', host, { 'ssl-redirect': 'false' }, { path: '/blog', tls: { secretName: 'ecdsa' } });
     await newer('unnamed', 'unnamed.com', {}, { tls: { secretName: 'ecdsa', hosts: [] } });
@@ -121,6 +124,12 @@ describe('Ingresses of several namespaces', function () {
     assert.equal(await bench.podOf('/forum/1', 'shop.example.com'), 'b1');
     assert.equal(await bench.podOf('/', 'a.private.com'), 'a1');
     await reported(/^intruder RouteNotUsed: .* does not share it/m);
+  });
+
+  it('may add a catch-all pattern that is tried after the older patterns', async () => {
+    assert.equal(await bench.podOf('/index.html', 'split.com'), 'b1');
+    assert.equal(await bench.podOf('/api/users', 'split.com'), 'a1');
+    await reported(/^padded RouteNotUsed: .* an older object in another namespace/m);
   });
 
   it('cannot add lines to the configuration', async () => {
