@@ -56,6 +56,8 @@ const RAW_TEXT = new Set(['iframe', 'noembed', 'noframes', 'script', 'style', 't
 const COMMENT_END = '-->';
 /** Bytes of one tag; a longer one is passed on as it is. */
 const MAX_TAG = 64 * 1024;
+/** An unfinished tag that is longer is parsed again only when it has doubled, or a page sent byte by byte would take quadratic time. */
+const SHORT_TAG = 256;
 
 /** The tag that begins at `from` with its links moved, and where it ends; undefined when it does not end here. */
 function tagAt(
@@ -101,6 +103,8 @@ export class HtmlLinks extends Transform {
   private waiting = '';
   /** What ends the text that is being passed on as it is: a comment, a script. */
   private until: string | undefined;
+  /** The length of `waiting` at which it is parsed again. */
+  private parseAt = 0;
 
   constructor(private readonly source: PageSource) {
     super();
@@ -108,7 +112,7 @@ export class HtmlLinks extends Transform {
 
   override _transform(bytes: Buffer, _encoding: string, callback: TransformCallback): void {
     this.waiting += bytes.toString('latin1');
-    this.pass(false);
+    if (this.waiting.length >= this.parseAt) this.pass(false);
     callback();
   }
 
@@ -119,10 +123,11 @@ export class HtmlLinks extends Transform {
 
   private pass(last: boolean): void {
     const text = this.waiting;
+    const lowerCase = text.toLowerCase();
     let output = '';
     let at = 0;
     for (;;) {
-      const next = this.until === undefined ? this.markup(text, at) : this.raw(text, at);
+      const next = this.until === undefined ? this.markup(text, at) : this.raw(text, lowerCase, at);
       if (!next) break;
       output += next.output;
       at = next.end;
@@ -132,15 +137,16 @@ export class HtmlLinks extends Transform {
       output += this.waiting;
       this.waiting = '';
     }
+    this.parseAt = this.waiting.length > SHORT_TAG ? 2 * this.waiting.length : 0;
     if (output !== '') this.push(Buffer.from(output, 'latin1'));
   }
 
   /** The next piece of what is passed on unread; undefined when more has to come first. */
-  private raw(text: string, at: number): { output: string; end: number } | undefined {
+  private raw(text: string, lowerCase: string, at: number): { output: string; end: number } | undefined {
     const { until = '' } = this;
-    const end = text.slice(at).toLowerCase().indexOf(until);
+    const end = lowerCase.indexOf(until, at);
     if (end >= 0) this.until = undefined;
-    const to = end >= 0 ? at + end + until.length : Math.max(at, text.length - until.length + 1);
+    const to = end >= 0 ? end + until.length : Math.max(at, text.length - until.length + 1);
     return to === at ? undefined : { output: text.slice(at, to), end: to };
   }
 

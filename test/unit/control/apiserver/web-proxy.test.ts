@@ -57,6 +57,13 @@ describe('links of a page below another path', () => {
     for (const pieces of [1, 2, 7, 64, 10_000]) assert.equal(await through(page, pieces), expected, `by ${pieces}`);
   });
 
+  it('does not hang on a long tag that arrives byte by byte, or on very many comments', async () => {
+    const tag = `<a${' b'.repeat(30_000)} href="/x">`;
+    assert.equal(await through(tag, 1), tag.replace('/x', '/p/x'));
+    const comments = '<!---->'.repeat(200_000);
+    assert.equal(await through(comments, comments.length), comments);
+  }).timeout(30_000);
+
   it('passes on what never ends', async () => {
     const page = `<a href="${'x'.repeat(200_000)}`;
     assert.equal(await through(page, 10_000), page);
