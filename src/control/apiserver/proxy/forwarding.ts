@@ -45,6 +45,8 @@ export function forwardedHeaders(request: ApiRequest, upgrade: boolean): Outgoin
   }
   Object.assign(headers, traceHeaders());
   if (upgrade) {
+    // No body is sent. A server that does not upgrade would take the start of the next request on the connection for it.
+    delete headers['content-length'];
     headers['connection'] = 'Upgrade';
     headers['upgrade'] = request.headers.upgrade;
   } else if (hasUnsizedBody(request)) headers['transfer-encoding'] = 'chunked';

@@ -69,8 +69,10 @@ export class NodeProxy {
       return;
     }
     const { open, ...target } = await this.resolve(path, url);
-    const headers = forwardedHeaders(request, false);
+    // The kubelet reads no body here, and its connections carry this peer's certificate and other users' requests.
+    const { 'content-length': _length, 'transfer-encoding': _encoding, ...headers } = forwardedHeaders(request, false);
     await forwardExchange(request, response, {
+      body: Buffer.alloc(0),
       open: () => open({ ...target, method: request.method ?? 'GET', headers }),
       failure: (error) => dialFailure(target.host, target.port, error),
       refusal: (answer) => (isLog && (answer.statusCode ?? 502) > 206 ? refusalOf(answer) : undefined),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, request } from 'node:http';
+import { createServer, request, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { WebSocket } from 'ws';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -144,6 +144,17 @@ describe('the API for browsers', () => {
     const wrong = await log('?container=b');
     assert.equal(wrong.status, 400);
     assert.match(await wrong.text(), /container b is not valid for pod waits/);
+  });
+
+  it('announces no body to a kubelet, which would take the next request on the connection for it', async () => {
+    for (const upgrade of [{}, { connection: 'Upgrade', upgrade: 'SPDY/3.1' }]) {
+      const headers = { authorization: `Bearer ${TOKEN}`, 'content-length': 40, ...upgrade };
+      const asked = request(`http://${host}/api/v1/namespaces/default/pods/p/exec`, { headers, agent: false });
+      asked.on('error', () => undefined).flushHeaders();
+      const [passedOn] = (await once(kubelet, 'request')) as [IncomingMessage];
+      asked.destroy();
+      assert.equal(passedOn.headers['content-length'], undefined);
+    }
   });
 
   it('takes a path of half a megabyte, as exec makes them', async () => {
