@@ -115,6 +115,15 @@ describe('requests to the API server', function () {
     );
   });
 
+  it('may have only a few thousand YAML tokens in a review', async () => {
+    const review = (items: number) => {
+      const body = `spec: {resourceAttributes: {verb: get}}\nunknown: [${'a,'.repeat(items)}]`;
+      return head(`POST ${REVIEWS}`, 'Content-Type: application/yaml', `Content-Length: ${body.length}`) + body;
+    };
+    assert.equal(await send('other', review(100)), 201);
+    assert.equal(await send('other', review(30_000)), 400);
+  });
+
   it('end at the deadline and the body limit of their route', async () => {
     assert.equal(await send('', post('/own/small', 'x', 50)), 504);
     assert.equal(await send('', post('/own/hangs', '')), 504);

@@ -2,7 +2,7 @@
  * Reviews: questions about users and permissions that are answered at once and never stored. Asking is itself a `create` that
  * must be allowed: `system:basic-user` lets everybody who is authenticated ask about themselves.
  */
-import { parseBody } from '../../../api/body.js';
+import { DEFAULT_BODY_LIMITS, parseBody } from '../../../api/body.js';
 import { badRequest, methodNotAllowed } from '../../../api/errors.js';
 import { decodeObject } from '../../../api/schema/decode.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
@@ -24,6 +24,8 @@ import { validateReview } from './review-validation.js';
 
 const GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
 export const MAX_REVIEW_BYTES = 64 * 1024;
+/** Every account may send reviews, and the size limit also bounds the tokens of a YAML body, which are costly to parse. */
+const BODY_LIMITS = { ...DEFAULT_BODY_LIMITS, maxBytes: MAX_REVIEW_BYTES };
 
 export const isReview = ({ group }: Pick<ResourceInfo, 'group'>) => GROUPS.has(group);
 
@@ -124,7 +126,7 @@ interface Review {
 }
 
 function readReview({ request, info, query, path, body }: ResourceRequest): Review {
-  const { value, duplicates } = parseBody(body, request.headers['content-type']);
+  const { value, duplicates } = parseBody(body, request.headers['content-type'], BODY_LIMITS);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw badRequest('an object is required');
   const sent = value as { kind?: unknown; apiVersion?: unknown };
   const expected = apiVersionOf(info);
