@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, type RequestListener, type Server, 
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
+import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { parseRequestTarget } from '../../../base/request-target.js';
@@ -51,6 +52,10 @@ export interface KubeletServerOptions extends ReadOnlyOptions {
 /** Of one request, as upstream: the command of an exec is in its path. */
 const MAX_HEADER_BYTES = 1024 * 1024;
 
+/** Node's own timeout for a whole request is off, because it would cut long uploads of volumes: see `limitBodyTime`. */
+const TIMEOUTS = { requestTimeout: 0, headersTimeout: 60_000 };
+export const BODY_TIMEOUT_MS = 300_000;
+
 /** By the first segment of a path. All other paths, and all upgrades, need `nodes/proxy`. */
 const SUBRESOURCES: ReadonlyMap<string, string> = new Map([
   ['stats', 'stats'],
@@ -80,6 +85,8 @@ export class KubeletServer implements Service {
   private readonly servers: Server[] = [];
   private summary: StatsSummary | undefined;
   private readonly sockets = new Set<Duplex>();
+  /** Authorized requests that an extra handler has taken. */
+  private readonly transfers = new WeakSet<IncomingMessage>();
   private stopRenewals: () => void = () => undefined;
 
   constructor(
@@ -95,7 +102,7 @@ export class KubeletServer implements Service {
   async start(): Promise<void> {
     const { host, port, tls, readOnlyPort } = this.options;
     const secure = createSecureServer(
-      { requestCert: true, rejectUnauthorized: false, maxHeaderSize: MAX_HEADER_BYTES, ...tls },
+      { requestCert: true, rejectUnauthorized: false, maxHeaderSize: MAX_HEADER_BYTES, ...TIMEOUTS, ...tls },
       this.listener(true),
     );
     this.stopRenewals = this.options.renewals?.onRenewal((next) => secure.setSecureContext(next)) ?? this.stopRenewals;
@@ -137,12 +144,28 @@ export class KubeletServer implements Service {
 
   private listener(secure: boolean): RequestListener {
     return (request, response) => {
+      if (secure) this.limitBodyTime(request);
       this.answer(request, response, secure).catch((error: unknown) => {
         this.deps.log.debug('kubelet request failed', { url: request.url, error: errorText(error) });
         if (response.headersSent) response.destroy();
         else text(response, 500, errorText(error));
       });
     };
+  }
+
+  /** A body must arrive within {@link BODY_TIMEOUT_MS}; that of a transfer must only make progress in that time. */
+  private limitBodyTime(request: IncomingMessage): void {
+    const { socket } = request;
+    let cancel: Cancel;
+    const wait = (bytes: number) => {
+      cancel = this.deps.clock.timer(BODY_TIMEOUT_MS, () => {
+        if (request.complete) return;
+        if (this.transfers.has(request) && socket.bytesRead > bytes) wait(socket.bytesRead);
+        else socket.destroy();
+      });
+    };
+    wait(socket.bytesRead);
+    request.once('close', () => cancel());
   }
 
   /** For whoever may do what he asks for: strangers' traces cost nothing. Ends with the answer. */
@@ -192,7 +215,10 @@ export class KubeletServer implements Service {
       return sendLogs(found, container, url.searchParams, response, this.deps);
     }
     const mayUseExtras = secure && subresourceOf(url) === PROXY;
-    if (mayUseExtras && this.options.extra?.some((handler) => handler(request, response))) return undefined;
+    if (mayUseExtras && this.options.extra?.some((handler) => handler(request, response))) {
+      this.transfers.add(request);
+      return undefined;
+    }
     return text(response, 404, '404 page not found\n');
   }
 
