@@ -13,6 +13,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import { RuntimeError, type Image, type Runtime } from '../runtime/runtime.js';
 import type { ManagedImages } from './managed-images.js';
 import type { PeerImages } from './peer-images.js';
+import { PullSlots } from './pull-slots.js';
 import { normalizeReference, parseReference, withDefaultTag } from './reference.js';
 
 export type PullPolicy = 'Always' | 'IfNotPresent' | 'Never';
@@ -42,6 +43,8 @@ export interface ImageRequest {
   readonly policy: PullPolicy;
   /** Who wants it (the pod's uid): back-offs are per owner. */
   readonly owner: string;
+  /** The pod's namespace: slow pulls of one namespace do not hold up the others. */
+  readonly namespace?: string;
   /** Credentials for its registry, in the order to try them. */
   readonly auths?: readonly Credentials[];
   /** Records an Event on the pod. */
@@ -76,17 +79,16 @@ const MAX_FAILURES = 1000;
 
 export class ImageManager {
   private readonly failures = new Map<string, Failure>();
-  private readonly transfers = new Map<string, Promise<Image>>();
+  private readonly transfers = new Map<string, { readonly image: Promise<Image>; readonly namespaces: Set<string> }>();
   private readonly backoff: { readonly baseMs: number; readonly maxMs: number };
-  private slots: number;
-  private readonly waiting: (() => void)[] = [];
+  private readonly slots: PullSlots;
 
   constructor(
     private readonly deps: ImageManagerDependencies,
     options: ImageManagerOptions = {},
   ) {
     this.backoff = options.backoff ?? { baseMs: 10_000, maxMs: 300_000 };
-    this.slots = options.maxParallelPulls ?? 3;
+    this.slots = new PullSlots(deps.clock, options.maxParallelPulls ?? 3);
   }
 
   /** Never rejects: every outcome is a value, so that it can become the container's status. */
@@ -179,31 +181,28 @@ export class ImageManager {
   /** One transfer per image and credentials: a private image of one pod must not come by the secret of another. */
   private shared(request: ImageRequest, reference: string): Promise<Image> {
     const key = JSON.stringify([normalizeReference(reference), request.policy, request.auths]);
+    const { namespace = '' } = request;
     const running = this.transfers.get(key);
-    if (running) return running;
-    const transfer = this.fetch(request, reference).finally(() => this.transfers.delete(key));
-    this.transfers.set(key, transfer);
-    return transfer;
+    running?.namespaces.add(namespace);
+    if (running) return running.image;
+    const namespaces = new Set([namespace]);
+    const image = this.slots
+      .run(namespaces, () => this.fetch(request, reference))
+      .finally(() => this.transfers.delete(key));
+    this.transfers.set(key, { image, namespaces });
+    return image;
   }
 
   private async fetch(request: ImageRequest, reference: string): Promise<Image> {
-    if (this.slots > 0) this.slots--;
-    else await new Promise<void>((resolve) => this.waiting.push(resolve));
-    try {
-      const { runtime, managed } = this.deps;
-      const before = managed ? await runtime.imageStatus(reference) : undefined;
-      const sent = request.policy === 'IfNotPresent' ? await this.fromPeer(reference) : undefined;
-      const image = sent ?? (await this.fromRegistry(request, reference));
-      // What the machine's owner had put here stays theirs, and what a registry has once sent stays known as pulled.
-      const known = await managed?.originOf(image.id);
-      if (known === undefined ? image.id !== before?.id : !sent)
-        await managed?.add(image.id, sent ? 'archive' : 'registry');
-      return image;
-    } finally {
-      const next = this.waiting.shift();
-      if (next) next();
-      else this.slots++;
-    }
+    const { runtime, managed } = this.deps;
+    const before = managed ? await runtime.imageStatus(reference) : undefined;
+    const sent = request.policy === 'IfNotPresent' ? await this.fromPeer(reference) : undefined;
+    const image = sent ?? (await this.fromRegistry(request, reference));
+    // What the machine's owner had put here stays theirs, and what a registry has once sent stays known as pulled.
+    const known = await managed?.originOf(image.id);
+    if (known === undefined ? image.id !== before?.id : !sent)
+      await managed?.add(image.id, sent ? 'archive' : 'registry');
+    return image;
   }
 
   /** With every credential that fits, until one does. */

@@ -31,6 +31,7 @@ import {
 import { registryAuths } from './registry-auth.js';
 import { isLone } from './security.js';
 import { podIps } from './status.js';
+import type { SyncSlots } from './sync-slots.js';
 import { VolumeError } from '../volumes/volume-error.js';
 import type { PodState } from './pod-state.js';
 
@@ -59,6 +60,7 @@ export interface StarterDeps {
   readonly objects: ObjectSource;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly node: NodeContext;
+  readonly slots: Pick<SyncSlots, 'waitFor'>;
   readonly again: (uid: string) => void;
 }
 
@@ -97,7 +99,7 @@ export class ContainerStarter {
       this.deps.event(pod, 'Normal', 'SandboxChanged', text);
     }
     try {
-      const volumes = await this.deps.volumes.mount(pod, this.facts(state));
+      const volumes = await this.refresh(state);
       this.mounted.set(state, { volumes, atMs: this.deps.clock.monotonicMs() });
     } catch (error) {
       this.failed(
@@ -171,7 +173,7 @@ export class ContainerStarter {
 
   /** The volumes again: what came from API objects may have changed. Failures are tried again with the next refresh. */
   async refresh(state: PodState): Promise<ReadonlyMap<string, MountedVolume>> {
-    return this.deps.volumes.mount(state.pod, this.facts(state));
+    return this.deps.slots.waitFor(this.deps.volumes.mount(state.pod, this.facts(state)));
   }
 
   private async volumesOf(state: PodState): Promise<ReadonlyMap<string, MountedVolume>> {
@@ -195,10 +197,11 @@ export class ContainerStarter {
       reference,
       policy: spec.imagePullPolicy ?? (latest ? 'Always' : 'IfNotPresent'),
       owner: state.uid,
+      namespace: pod.metadata.namespace ?? '',
       auths: registryAuths(await this.pullSecrets(pod), reference),
       event: (type, reason, message) => this.deps.event(pod, type, reason, message, spec.name),
     });
-    const result = await unlessEnded(ensured, state.ending.signal);
+    const result = await this.deps.slots.waitFor(unlessEnded(ensured, state.ending.signal));
     if (!result) return undefined;
     if (result.ok) return result.image;
     const { reason, message, retryAfterMs } = result;
@@ -278,7 +281,7 @@ export class ContainerStarter {
       podIp: newestSandbox(state.observed)?.ips[0] ?? this.deps.node.hostIps[0] ?? '',
       timeoutMs: undefined,
     });
-    const failure = await unlessEnded(hook, state.ending.signal);
+    const failure = await this.deps.slots.waitFor(unlessEnded(hook, state.ending.signal));
     this.starting.delete(id);
     if (failure === undefined) return;
     this.deps.event(state.pod, 'Warning', 'FailedPostStartHook', 'PostStartHook failed', spec.name);

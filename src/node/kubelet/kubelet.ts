@@ -42,6 +42,7 @@ import { admitSecurity, PLAIN_NODE } from './node-security.js';
 import { newPodState, PodWorker } from './pod-worker.js';
 import { learn } from './status-writer.js';
 import type { PodState } from './pod-state.js';
+import { SyncSlots } from './sync-slots.js';
 
 /** Two ways to see this node: what is at hand, and what the API has now. */
 export interface NodeView {
@@ -98,6 +99,8 @@ const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
 const FAILURES_BEFORE_REMOVAL = 3;
+/** More than a node has pods, since each pod may be waiting for a slow step. {@link SyncSlots} limits how many work at once. */
+const QUEUE_WORKERS = 128;
 
 export class Kubelet implements Service {
   readonly name = 'kubelet';
@@ -107,6 +110,7 @@ export class Kubelet implements Service {
   private readonly prober: Prober;
   private readonly volumes: PodFiles;
   private readonly worker: PodWorker;
+  private readonly slots: SyncSlots;
   private readonly states = new Map<string, PodState>();
   private readonly metrics: KubeletMetrics;
   private readonly refreshedMs = new Map<string, number>();
@@ -127,6 +131,7 @@ export class Kubelet implements Service {
     this.pods = new Informer<Pod>({ client, clock, log }, PODS, { fieldSelector: `spec.nodeName=${nodeName}` });
     this.events = createEventRecorder(deps, { component: 'kubelet', host: nodeName, gathers: true });
     this.queue = new WorkQueue(clock, RETRY);
+    this.slots = new SyncSlots(clock, options.workers ?? 10);
     const again = (uid: string) => this.queue.add(uid);
     const event = (pod: Pod, type: EventType, reason: string, message: string, container?: string) =>
       this.event(pod, type, reason, message, container);
@@ -158,6 +163,7 @@ export class Kubelet implements Service {
         objects,
         event,
         node: options.context,
+        slots: this.slots,
         again,
         ...(deps.endpointDrain ? { endpointDrain: deps.endpointDrain } : {}),
       },
@@ -183,8 +189,7 @@ export class Kubelet implements Service {
   async start(): Promise<void> {
     if (!this.knowsPods) await this.knownPods.start();
     this.cancels.push(this.deps.runtime.onEvent(({ podUid }) => this.states.has(podUid) && this.queue.add(podUid)));
-    const workers = this.options.workers ?? 10;
-    this.loops = Array.from({ length: workers }, () => this.work());
+    this.loops = Array.from({ length: QUEUE_WORKERS }, () => this.work());
     void this.pods.synced.then(() => this.sweepAndLog());
     this.cancels.push(this.deps.clock.interval(this.options.sweepMs ?? 60_000, () => void this.sweepAndLog()));
   }
@@ -288,7 +293,7 @@ export class Kubelet implements Service {
         const state = this.states.get(uid);
         return { component: 'kubelet', key: uid, subject: state && { resource: PODS, object: state.pod } };
       },
-      process: (uid) => this.syncMeasured(uid),
+      process: (uid) => this.slots.run(() => this.syncMeasured(uid)),
       skipped: (uid) => this.removeIgnoringSpec(uid),
       failed: async (uid, error) => {
         const warn = (why: unknown) =>

@@ -7,6 +7,7 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { ImageManager, type ImageRequest } from '../../../../src/node/images/image-manager.js';
 import { ImageServer } from '../../../../src/node/images/image-server.js';
 import { HttpPeerImages, type PeerImages } from '../../../../src/node/images/peer-images.js';
+import { MAX_WAIT_MS } from '../../../../src/node/images/pull-slots.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import { RuntimeError } from '../../../../src/node/runtime/runtime.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
@@ -39,6 +40,25 @@ describe('image manager', () => {
     assert.equal(result.ok, true);
     assert.equal(events[0], 'Normal Pulling Pulling image "web:1"');
     assert.match(events[1] ?? '', /^Normal Pulled Successfully pulled image "web:1" in \S+ \(\S+ including waiting\)/);
+  });
+
+  it('lets another namespace pull while the pulls of one namespace never end', async () => {
+    const { manager, request, runtime, clock } = setup({ registry: ['web:1'] });
+    const pull = runtime.pullImage.bind(runtime);
+    const started: string[] = [];
+    runtime.pullImage = (reference) => {
+      started.push(reference);
+      return reference === 'web:1' ? pull(reference) : new Promise(() => undefined);
+    };
+    for (const image of ['slow:1', 'slow:2', 'slow:3', 'slow:4', 'web:1']) {
+      void manager.ensure({ ...request(image), namespace: 'slow' });
+    }
+    const other = manager.ensure({ ...request('web:1'), namespace: 'other' });
+    await clock.advance(1_000);
+    assert.deepEqual(started, ['slow:1', 'slow:2', 'slow:3']);
+    await clock.advance(10 * MAX_WAIT_MS);
+    assert.deepEqual(started, ['slow:1', 'slow:2', 'slow:3', 'web:1']);
+    assert.equal((await other).ok, true);
   });
 
   it('never pulls with policy Never', async () => {

@@ -100,6 +100,23 @@ describe('kubelet', () => {
     assert.deepEqual(reasons(), ['Pulling', 'Pulled', 'Created', 'Started']);
   });
 
+  it('runs a pod while many others wait for a registry or a postStart hook that never ends', async () => {
+    const pull = runtime.pullImage.bind(runtime);
+    runtime.pullImage = (image) => (image.startsWith('slow') ? new Promise(() => undefined) : pull(image));
+    runtime.exec = () => new Promise(() => undefined);
+    const createSlow = (name: string, container: object) =>
+      client.create<Pod>(PODS, {
+        metadata: { namespace: 'slow', name },
+        spec: { ...SPEC, containers: [{ name: 'web', image: 'web:1', ...container }] },
+      });
+    const lifecycle = { postStart: { exec: { command: ['sleep', 'infinity'] } } };
+    for (let i = 0; i < 12; i++) await createSlow(`hook-${i}`, { lifecycle });
+    for (let i = 0; i < 12; i++) await createSlow(`pull-${i}`, { image: `slow:${i}` });
+    await until(() => pod('pull-11')?.status?.phase === 'Pending', 500);
+    await create({ containers: [{ name: 'web', image: 'other:1' }] });
+    await until(() => pod()?.status?.phase === 'Running', 500);
+  });
+
   it('writes what it sees of a quick start once, and does not look again because of its own words', async () => {
     let looks = 0;
     const listPod = runtime.listPod.bind(runtime);
