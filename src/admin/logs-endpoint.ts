@@ -123,7 +123,7 @@ export async function sendMergedLogs(
   response.flushHeaders();
   const texts = async function* () {
     for (const { whole } of notices) yield `${whole}\n`;
-    for await (const { whole } of lastOf(mergeByTime(nodes.map((node) => node.next())), tail)) yield `${whole}\n`;
+    yield* lastOf(textsOf(mergeByTime(nodes.map((node) => node.next()))), tail);
     if (follow) yield* asTheyCome(deps.clock, nodes, gone.signal);
   };
   try {
@@ -131,6 +131,10 @@ export async function sendMergedLogs(
   } finally {
     gone.abort(new Error('the answer has ended'));
   }
+}
+
+async function* textsOf(lines: AsyncIterable<Line>): AsyncGenerator<string> {
+  for await (const { whole } of lines) yield `${whole}\n`;
 }
 
 function tailOf(query: URLSearchParams): number | undefined {

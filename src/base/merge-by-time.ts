@@ -35,16 +35,26 @@ export async function* mergeByTime<T extends { readonly time: string }>(
   }
 }
 
-/** The last `count` of a sequence, or all of it. */
-export async function* lastOf<T>(source: AsyncIterable<T>, count: number | undefined): AsyncGenerator<T> {
+/** Characters that {@link lastOf} holds. A line can have a million, so a count alone does not bound memory. */
+export const MAX_TAIL_CHARS = 16 * 1024 * 1024;
+
+/** The last `count` lines, as far as they fit in {@link MAX_TAIL_CHARS}; without a count, all of them. */
+export async function* lastOf(source: AsyncIterable<string>, count: number | undefined): AsyncGenerator<string> {
   if (count === undefined) {
     yield* source;
     return;
   }
-  let kept: T[] = [];
-  for await (const one of source) {
-    kept.push(one);
-    if (kept.length >= 2 * count + 1024) kept = kept.slice(-count);
+  let kept: string[] = [];
+  let first = 0;
+  let chars = 0;
+  for await (const line of source) {
+    kept.push(line);
+    chars += line.length;
+    while (kept.length - first > count || chars > MAX_TAIL_CHARS) {
+      chars -= kept[first]?.length ?? 0;
+      kept[first++] = '';
+    }
+    if (first > kept.length / 2) [kept, first] = [kept.slice(first), 0];
   }
-  if (count > 0) yield* kept.slice(-count);
+  yield* kept.slice(first);
 }

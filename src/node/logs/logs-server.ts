@@ -45,11 +45,10 @@ async function answer(folder: string, feed: LogFeed, query: URLSearchParams, res
       const seen = async function* () {
         for await (const line of kept) {
           followed?.seen(line);
-          yield line;
+          yield textOf(line);
         }
       };
-      const last = lastOf(seen(), tail === null ? undefined : Math.min(MAX_TAIL, Number(tail) || 0));
-      for await (const line of last) yield textOf(line);
+      yield* lastOf(seen(), tail === null ? undefined : Math.min(MAX_TAIL, Math.max(0, Number(tail) || 0)));
       if (!followed) return;
       yield '\n';
       for await (const line of followed.lines()) yield textOf(line);

@@ -7,6 +7,10 @@ import type { LogChunk, LogOptions } from '../runtime.js';
 
 /** When a followed log is looked at although nothing was noticed, in milliseconds. */
 const LOOK_MS = 1_000;
+/** Bytes that are held to find the last lines of a log; a larger tail is read twice instead. */
+const TAIL_BUFFER_BYTES = 4 * 1024 * 1024;
+/** What a parsed piece of a line takes beside its text. */
+const PART_BYTES = 200;
 
 /** Wakes up when something is written to a folder. */
 class Changes {
@@ -95,18 +99,8 @@ export async function* readLog(
     }
   };
   try {
-    await file.open('oldest');
-    const first: LogLine[] = [];
-    for (let lines = parse(await file.read()); lines.length > 0 && !signal.aborted; lines = parse(await file.read())) {
-      const chosen = lines.filter(({ time }) => sinceMs === 0 || Date.parse(time) >= sinceMs);
-      if (tailLines === undefined) yield* give(chosen);
-      else first.push(...chosen);
-      // Only the last lines count, however long the log is.
-      if (tailLines !== undefined && first.length > 4 * tailLines + 1000) {
-        first.splice(0, first.length, ...lastLines(first, tailLines));
-      }
-    }
-    if (tailLines !== undefined) yield* give(lastLines(first, tailLines));
+    const present = () => presentParts(file, sinceMs, signal);
+    for await (const parts of tailLines === undefined ? present() : tailOf(present, tailLines)) yield* give(parts);
     while (changes && !signal.aborted) {
       // Asked before reading: what was written until the end is then read.
       const goesOn = runs();
@@ -120,6 +114,52 @@ export async function* readLog(
     changes?.close();
     await file.close();
   }
+}
+
+/** What the log has now, from its oldest file on. */
+async function* presentParts(file: RotatedFile, sinceMs: number, signal: AbortSignal): AsyncGenerator<LogLine[]> {
+  await file.open('oldest');
+  for (let parts = parse(await file.read()); parts.length > 0 && !signal.aborted; parts = parse(await file.read())) {
+    yield parts.filter(({ time }) => sinceMs === 0 || Date.parse(time) >= sinceMs);
+  }
+}
+
+/** Gives each piece the number of its line, from 0. */
+class LineNumbers {
+  count = 0;
+  private readonly open = new Map<string, number>();
+
+  of({ stream, partial }: LogLine): number {
+    const number = this.open.get(stream) ?? this.count++;
+    if (partial) this.open.set(stream, number);
+    else this.open.delete(stream);
+    return number;
+  }
+}
+
+const sizeOf = (parts: readonly LogLine[]) => parts.reduce((sum, { text }) => sum + text.length + PART_BYTES, 0);
+
+/** The last `count` lines, in bounded memory. A tail that is read twice is shorter if the log is rotated in between. */
+async function* tailOf(read: () => AsyncIterable<LogLine[]>, count: number): AsyncGenerator<LogLine[]> {
+  const counted = new LineNumbers();
+  let kept: LogLine[] | undefined = [];
+  let size = 0;
+  for await (const parts of read()) {
+    for (const part of parts) counted.of(part);
+    if (!kept) continue;
+    kept.push(...parts);
+    size += sizeOf(parts);
+    if (size <= TAIL_BUFFER_BYTES) continue;
+    kept = lastLines(kept, count);
+    size = sizeOf(kept);
+    if (size > TAIL_BUFFER_BYTES / 2) kept = undefined;
+  }
+  if (kept) {
+    yield lastLines(kept, count);
+    return;
+  }
+  const numbers = new LineNumbers();
+  for await (const parts of read()) yield parts.filter((part) => numbers.of(part) >= counted.count - count);
 }
 
 const lastLines = (parts: readonly LogLine[], count: number): LogLine[] =>
