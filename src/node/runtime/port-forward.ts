@@ -9,7 +9,7 @@ import type { Clock } from '../../base/clock.js';
 import { RuntimeError, type Sandbox } from './runtime.js';
 import { CONNECT_TIMEOUT_MS, dial } from './tcp-dial.js';
 
-export async function connectToPod(clock: Clock, sandbox: Sandbox, port: number): Promise<Duplex> {
+export async function connectToPod(clock: Clock, sandbox: Sandbox, port: number, limits = MAX_RELAYS): Promise<Duplex> {
   const address = sandbox.ips[0];
   if (sandbox.hostNetwork) return dial(clock, '127.0.0.1', port);
   if (address !== undefined) {
@@ -19,7 +19,7 @@ export async function connectToPod(clock: Clock, sandbox: Sandbox, port: number)
       // Nobody listens on the pod's address: perhaps on its loopback.
     }
   }
-  return relayInside(clock, sandbox.pid, port);
+  return relayInside(clock, sandbox.pid, port, limits);
 }
 
 /** Writes one byte when connected, then relays; a failure is its standard error and exit code 1. */
@@ -31,9 +31,19 @@ s.on('end', () => process.stdout.end());
 s.on('close', () => process.stdin.destroy());
 `;
 
-async function relayInside(clock: Clock, pid: number, port: number): Promise<Duplex> {
+/** Each relay is a Node.js process outside of the pod's memory limit. */
+const MAX_RELAYS = { ofPod: 64, ofNode: 128 };
+/** The relays of this process, with the process id of their sandbox. */
+const relays = new Map<ChildProcessWithoutNullStreams, number>();
+
+async function relayInside(clock: Clock, pid: number, port: number, limits: typeof MAX_RELAYS): Promise<Duplex> {
+  if (relays.size >= limits.ofNode || [...relays.values()].filter((one) => one === pid).length >= limits.ofPod) {
+    throw new RuntimeError('ERR_RUNTIME', 'too many connections are forwarded to localhost inside of pods');
+  }
   const argv = [`--net=/proc/${pid}/ns/net`, '--', process.execPath, '-e', RELAY, String(port)];
   const child = spawn('nsenter', argv, { stdio: ['pipe', 'pipe', 'pipe'] });
+  relays.set(child, pid);
+  for (const event of ['exit', 'error']) child.once(event, () => relays.delete(child));
   let complaint = '';
   child.stderr.on('data', (text: Buffer) => {
     if (complaint.length < 4096) complaint += text.toString();
