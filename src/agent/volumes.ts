@@ -74,10 +74,10 @@ export function createNodeVolumes(
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
   const known = { ...deps, command, pool, claims, volumes, events };
   const paths = new CsiPaths(kubeletDir);
-  const sharedWriters = (name: string) => {
+  const sharedWriters = async (name: string) => {
     const csi = volumes.get('', name)?.spec?.csi;
-    if (!csi) return Promise.resolve(undefined);
-    return mountWriters(paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
+    if (!csi) return undefined;
+    return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
   };
   const replicated = new ReplicatedVolumes({ ...known, request: nodeRequest(deps), sharedWriters }, nodeName, dataDir);
   const drivers = new DriverRegistry(

@@ -68,11 +68,26 @@ export class CsiPaths {
     return join(this.root, 'pods', pathSegment('pod uid', uid));
   }
 
-  /** Whether a mount point is one of the volume's places here. */
-  isPlaceOf({ driver, handle, name }: { readonly driver: string; readonly handle: string; readonly name: string }) {
-    const staging = this.staging(driver, handle);
-    const published = `/volumes/kubernetes.io~csi/${name}/mount`;
-    return (point: string) => point === staging || (point.startsWith(`${this.root}/`) && point.endsWith(published));
+  /**
+   * Tells whether a mount point is one of the volume's places here. The notes decide, not the name: any pod can give an inline volume
+   * the name of somebody else's PersistentVolume.
+   */
+  async isPlaceOf({
+    driver,
+    handle,
+    name,
+  }: {
+    readonly driver: string;
+    readonly handle: string;
+    readonly name: string;
+  }) {
+    const places = new Set([this.staging(driver, handle)]);
+    for (const uid of await list(join(this.root, 'pods'))) {
+      const directory = join(this.root, 'pods', uid, 'volumes', 'kubernetes.io~csi', name);
+      const note = await readNote(directory).catch(() => undefined);
+      if (note?.driverName === driver && note.volumeHandle === handle) places.add(join(directory, 'mount'));
+    }
+    return (point: string) => places.has(point);
   }
 
   private volumesOf(uid: string): string {

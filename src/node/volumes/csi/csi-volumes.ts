@@ -106,7 +106,11 @@ export class CsiVolumes {
     const driver = this.deps.drivers.find(spec?.csi?.driver ?? '');
     if (!driver?.can.stats || !spec?.csi) return undefined;
     const { paths, clock } = this.deps;
-    const isPlace = paths.isPlaceOf({ driver: driver.name, handle: spec.csi.volumeHandle, name: metadata.name ?? '' });
+    const isPlace = await paths.isPlaceOf({
+      driver: driver.name,
+      handle: spec.csi.volumeHandle,
+      name: metadata.name ?? '',
+    });
     const volumePath = (await mountPoints()).findLast(isPlace);
     if (volumePath === undefined) return undefined;
     const { usage } = await callDriver<{ usage: { unit: number; total: number; used: number; available: number }[] }>(
