@@ -102,11 +102,13 @@ function exchangeUdp(query: Buffer, { ip, port }: Address, judge: (reply: Buffer
   socket.on('error', finish);
   socket.on('message', judge);
   // Connected: the kernel drops datagrams from anybody else, and tells about an unreachable port.
-  socket.connect(port, ip, () => {
+  // A callback of `connect` would also be called after a failure, such as a missing route.
+  socket.once('connect', () => {
     socket.send(query, (error) => {
       if (error) finish();
     });
   });
+  socket.connect(port, ip);
   return () => socket.close();
 }
 
