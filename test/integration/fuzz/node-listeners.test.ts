@@ -1,4 +1,4 @@
-/** Fuzzes the listeners that do not speak HTTP: DNS, the userspace proxy and the peer protocols. An uncaught exception fails the test. */
+/** Fuzzes DNS, the userspace proxy, the proxy's health ports and the peer protocols. An uncaught exception fails the test. */
 import assert from 'node:assert/strict';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
@@ -13,6 +13,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { DnsServer } from '../../../src/node/dns/dns-server.js';
 import { Listener } from '../../../src/node/dns/listener.js';
 import { framed } from '../../../src/node/dns/tcp-frame.js';
+import { HealthServers } from '../../../src/node/proxy/health-servers.js';
 import { listenTcp, listenUdp } from '../../../src/node/proxy/userspace/listener.js';
 import { parseHostPort, tcpMultiaddr } from '../../../src/p2p/libp2p/address.js';
 import { frame } from '../../../src/p2p/libp2p/frames.js';
@@ -29,7 +30,7 @@ import { fuzz, FUZZ_TIMEOUT_MS, noise, sendAndClose } from './fuzzing.js';
 const HOST = '127.0.0.1';
 const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(7) };
 
-describe('listeners without HTTP, given fuzzed input', function () {
+describe('listeners of a node, given fuzzed input', function () {
   this.timeout(FUZZ_TIMEOUT_MS);
   const cleanups: (() => unknown)[] = [];
   afterEach(async () => {
@@ -123,6 +124,30 @@ describe('listeners without HTTP, given fuzzed input', function () {
       invalidPort = undefined;
       assert.deepEqual(await ask(client, port, bytes), bytes);
     });
+  });
+
+  it('answer health checks of load balancers', async () => {
+    const probes = [createServer().listen(0, HOST), createServer().listen(0, HOST)];
+    await Promise.all(probes.map((probe) => once(probe, 'listening')));
+    const [own = 0, ofService = 0] = probes.map((probe) => (probe.address() as AddressInfo).port);
+    await Promise.all(probes.map((probe) => once(probe.close(), 'close')));
+    const servers = new HealthServers({ ...deps, isNodeEligible: () => true }, { port: own, host: HOST, timeoutMs: 1 });
+    cleanups.push(() => servers.stop());
+    assert.equal((await servers.serve([{ port: ofService, service: 'shop/web', localEndpoints: 1 }])).size, 0);
+    servers.syncSucceeded();
+    const seeds = [
+      'GET /healthz?a=b HTTP/1.1\r\nHost: a\r\n\r\n',
+      'GET // HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n',
+      'POST /livez HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n',
+    ].map((text) => Buffer.from(text));
+    await fuzz(
+      100,
+      fc.tuple(fc.constantFrom(own, ofService), fc.oneof(mutated(seeds), noise)),
+      async ([port, bytes]) => {
+        await sendAndClose(connect(port, HOST), bytes);
+        assert.equal((await fetch(`http://${HOST}:${port}/healthz`, { method: 'HEAD' })).status, 200);
+      },
+    );
   });
 
   it('keep a peer connected that sends malformed messages to handlers that throw', async () => {
