@@ -106,8 +106,12 @@ export const isReset = (entries: unknown): boolean =>
   entries[0] !== null &&
   Object.values(entries[0] as object).every((value) => value === undefined || value === '');
 
-/** Entries that a client sent, canonical. Undefined when any is invalid: upstream then keeps those it has. */
+/** Each entry is compared with the changes, and the oldest are merged one by one. */
+export const MAX_SENT_MANAGERS = 256;
+
+/** Entries that a client sent, canonical. Undefined when any is invalid (upstream then keeps those it has), or there are too many. */
 export function parseManagers(entries: readonly ManagedFieldsEntry[]): Managers | undefined {
+  if (entries.length > MAX_SENT_MANAGERS) return undefined;
   const parsed: ManagedFieldsEntry[] = [];
   for (const entry of entries) {
     const { operation, apiVersion, fieldsType, manager = '', subresource = '', time } = entry;
@@ -127,16 +131,11 @@ export function parseManagers(entries: readonly ManagedFieldsEntry[]): Managers 
 export function sameButTimes(a: Managers, b: Managers): boolean {
   if (a === b) return true;
   if (a.length !== b.length) return false;
-  const find = (entry: ManagedFieldsEntry) =>
-    b.find(
-      (other) =>
-        other.manager === entry.manager &&
-        other.operation === entry.operation &&
-        other.apiVersion === entry.apiVersion &&
-        other.subresource === entry.subresource,
-    );
+  const keyOf = ({ manager, operation, apiVersion, subresource }: ManagedFieldsEntry) =>
+    JSON.stringify([manager, operation, apiVersion, subresource]);
+  const others = new Map(b.toReversed().map((entry) => [keyOf(entry), entry]));
   return a.every((entry) => {
-    const other = find(entry);
+    const other = others.get(keyOf(entry));
     return other !== undefined && sameSet(setOf(entry), setOf(other));
   });
 }

@@ -16,6 +16,9 @@ export const MAX_JSON_PATCH_COPY_BYTES = 3 * 1024 * 1024;
 /** Twice the depth of a request body: `managedFields` repeat an object's structure a few levels down. */
 export const MAX_JSON_PATCH_DEPTH = 200;
 
+/** List items that the operations of one patch may shift: each insertion or removal moves all that follow it. */
+export const MAX_JSON_PATCH_SHIFTS = 100_000_000;
+
 interface Operation {
   readonly op: 'add' | 'remove' | 'replace' | 'move' | 'copy' | 'test';
   readonly path: string;
@@ -67,19 +70,26 @@ function checked(patch: unknown): Operation[] {
 export function applyJsonPatch<T>(current: T, patch: unknown): T {
   const whole: { value: unknown } = { value: structuredClone(current) };
   let copied = 0;
+  let shifted = 0;
+  const shifting = (pointer: string, isGap = false) => {
+    const place = placeOf(whole, pointer, isGap);
+    if ('list' in place) shifted += place.list.length - place.index;
+    if (shifted <= MAX_JSON_PATCH_SHIFTS) return place;
+    throw new ApiError(413, 'RequestEntityTooLarge', `the patch shifts more than ${MAX_JSON_PATCH_SHIFTS} list items`);
+  };
   for (const { op, path, from = '', value = null } of structuredClone(checked(patch))) {
     if (path === '' && op !== 'test' && (op !== 'replace' || !isContainer(value))) {
       throw rejected(new Error(`${op} leaves no object`));
     }
-    if (op === 'add') insert(placeOf(whole, path, true), value);
-    else if (op === 'remove') remove(placeOf(whole, path));
+    if (op === 'add') insert(shifting(path, true), value);
+    else if (op === 'remove') remove(shifting(path));
     else if (op === 'replace') assign(placeOf(whole, path), value);
     else if (op === 'test') {
       if (!sameJson(valueAt(placeOf(whole, path)), value)) throw rejected(new Error(`testing value ${path} failed`));
     } else if (op === 'move') {
       if (path.startsWith(`${from}/`)) throw rejected(new Error(`${from} is moved into itself`));
-      const moved = remove(placeOf(whole, from));
-      insert(placeOf(whole, path, true), moved);
+      const moved = remove(shifting(from));
+      insert(shifting(path, true), moved);
     } else {
       const source = valueAt(placeOf(whole, from));
       requireShallow(source);
@@ -88,7 +98,7 @@ export function applyJsonPatch<T>(current: T, patch: unknown): T {
       if (copied > MAX_JSON_PATCH_COPY_BYTES) {
         throw rejected(new Error(`copies of more than ${MAX_JSON_PATCH_COPY_BYTES} bytes`));
       }
-      insert(placeOf(whole, path, true), parseJson(text));
+      insert(shifting(path, true), parseJson(text));
     }
   }
   requireShallow(whole.value);

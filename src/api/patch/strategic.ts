@@ -3,7 +3,7 @@
  * `$patch: replace|delete|merge`, `$retainKeys`, `$setElementOrder/<field>`, `$deleteFromPrimitiveList/<field>`.
  * Rules and order of list items follow apimachinery `strategicpatch`.
  */
-import { badRequest } from '../errors.js';
+import { ApiError, badRequest } from '../errors.js';
 import type { FieldNode, SchemaNode } from '../schema/schema.js';
 import { isRecord } from '../../base/is-record.js';
 
@@ -13,7 +13,21 @@ const ELEMENT_ORDER = '$setElementOrder/';
 const DELETE_PRIMITIVES = '$deleteFromPrimitiveList/';
 const MAX_DEPTH = 200;
 
+/** A patch can merge into the same large item again and again, so its size alone does not bound the work. */
+export const MAX_MERGE_STEPS = 1_000_000;
+
 type Fields = Record<string, unknown>;
+
+/** Counts the fields and list items that merging goes through. */
+class Budget {
+  private steps = 0;
+
+  spend(steps: number): void {
+    this.steps += steps;
+    if (this.steps <= MAX_MERGE_STEPS) return;
+    throw new ApiError(413, 'RequestEntityTooLarge', `the patch merges more than ${MAX_MERGE_STEPS} fields and items`);
+  }
+}
 
 const isDirective = (key: string) =>
   key === DIRECTIVE || key === RETAIN_KEYS || key.startsWith(ELEMENT_ORDER) || key.startsWith(DELETE_PRIMITIVES);
@@ -55,7 +69,15 @@ const onlyReplaces = (item: Fields) => item[DIRECTIVE] === 'replace' && Object.k
 const badDirective = (value: unknown, where: unknown) =>
   badRequest(`unknown patch type found in map: ${JSON.stringify(value)} in ${JSON.stringify(where)}`);
 
-function mergeFields(original: Fields, patch: Fields, node: SchemaNode | undefined, depth: number): Fields {
+const lengthOf = (value: unknown) => (Array.isArray(value) ? value.length : 0);
+
+function mergeFields(
+  original: Fields,
+  patch: Fields,
+  node: SchemaNode | undefined,
+  depth: number,
+  budget: Budget,
+): Fields {
   if (depth > MAX_DEPTH) throw badRequest('the patch is nested too deeply');
   if (Object.hasOwn(patch, DIRECTIVE)) {
     switch (patch[DIRECTIVE]) {
@@ -69,32 +91,37 @@ function mergeFields(original: Fields, patch: Fields, node: SchemaNode | undefin
         throw badDirective(patch[DIRECTIVE], patch);
     }
   }
+  budget.spend(Object.keys(original).length);
   const result: Fields = { ...original };
   retainKeys(result, patch);
   for (const [key, list] of Object.entries(patch)) {
-    if (key.startsWith(DELETE_PRIMITIVES)) deletePrimitives(result, key.slice(DELETE_PRIMITIVES.length), list);
+    if (!key.startsWith(DELETE_PRIMITIVES)) continue;
+    const name = key.slice(DELETE_PRIMITIVES.length);
+    budget.spend(lengthOf(result[name]));
+    deletePrimitives(result, name, list);
   }
   for (const [key, value] of Object.entries(patch)) {
     if (isDirective(key) || key === '__proto__') continue;
     if (value === null) delete result[key];
     else if (!Object.hasOwn(result, key)) result[key] = fresh(value);
-    else result[key] = mergeValue(result[key], value, targetOf(node, key), depth + 1);
+    else result[key] = mergeValue(result[key], value, targetOf(node, key), depth + 1, budget);
   }
   for (const [key, order] of Object.entries(patch)) {
     if (!key.startsWith(ELEMENT_ORDER)) continue;
     const name = key.slice(ELEMENT_ORDER.length);
+    budget.spend(lengthOf(result[name]) + lengthOf(original[name]));
     setElementOrder(result, original, patch, name, order, targetOf(node, name).field?.patchMergeKey);
   }
   return result;
 }
 
-function mergeValue(original: unknown, patch: unknown, target: Target, depth: number): unknown {
+function mergeValue(original: unknown, patch: unknown, target: Target, depth: number, budget: Budget): unknown {
   const strategies = target.field?.patchStrategies ?? [];
   if (isRecord(original) && isRecord(patch)) {
-    return strategies.includes('replace') ? fresh(patch) : mergeFields(original, patch, target.node, depth);
+    return strategies.includes('replace') ? fresh(patch) : mergeFields(original, patch, target.node, depth, budget);
   }
   if (Array.isArray(original) && Array.isArray(patch) && strategies.includes('merge')) {
-    return mergeList(original, patch, target, depth);
+    return mergeList(original, patch, target, depth, budget);
   }
   return fresh(patch);
 }
@@ -127,31 +154,36 @@ function mergeKeyValue(item: unknown, mergeKey: string): unknown {
   return item[mergeKey];
 }
 
-function mergeList(original: unknown[], patch: unknown[], target: Target, depth: number): unknown[] {
+function mergeList(original: unknown[], patch: unknown[], target: Target, depth: number, budget: Budget): unknown[] {
+  budget.spend(original.length);
   const mergeKey = target.field?.patchMergeKey;
   if (mergeKey === undefined) {
     const merged = [...new Set([...original, ...patch])];
     return ordered(merged, patch, original, undefined);
   }
-  let rest = patch;
-  let merged: unknown[] = [...original];
   const replaces = patch.some((item) => isRecord(item) && item[DIRECTIVE] === 'replace');
   if (replaces) return fresh(patch.filter((item) => !(isRecord(item) && item[DIRECTIVE] === 'replace'))) as unknown[];
-  rest = patch.filter((item) => {
+  const deleted = new Set<unknown>();
+  const rest = patch.filter((item) => {
     if (!isRecord(item) || !Object.hasOwn(item, DIRECTIVE)) return true;
     if (item[DIRECTIVE] === 'merge') return true;
     if (item[DIRECTIVE] !== 'delete') throw badDirective(item[DIRECTIVE], item);
-    const key = mergeKeyValue(item, mergeKey);
-    merged = merged.filter((present) => !(isRecord(present) && present[mergeKey] === key));
+    deleted.add(mergeKeyValue(item, mergeKey));
     return false;
   });
+  const merged: unknown[] = [];
+  /** Of the first item with each key. */
+  const positions = new Map<unknown, number>();
+  const append = (item: unknown) => {
+    if (isRecord(item) && !positions.has(item[mergeKey])) positions.set(item[mergeKey], merged.length);
+    merged.push(item);
+  };
+  for (const item of original) if (!(isRecord(item) && deleted.has(item[mergeKey]))) append(item);
   const items = target.node?.kind === 'list' ? target.node.items : undefined;
   for (const item of rest) {
-    const key = mergeKeyValue(item, mergeKey);
-    const at = merged.findIndex((present) => isRecord(present) && present[mergeKey] === key);
-    const present = merged[at];
-    if (isRecord(present)) merged[at] = mergeFields(present, item as Fields, items, depth + 1);
-    else merged.push(fresh(item));
+    const at = positions.get(mergeKeyValue(item, mergeKey));
+    if (at === undefined) append(fresh(item));
+    else merged[at] = mergeFields(merged[at] as Fields, item as Fields, items, depth + 1, budget);
   }
   return ordered(merged, rest, original, mergeKey);
 }
@@ -232,5 +264,5 @@ export function applyStrategicMergePatch<T extends object>(
   patch: unknown,
 ): T {
   if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal non-object into Go value');
-  return mergeFields(current as Fields, patch, info.schema, 0) as T;
+  return mergeFields(current as Fields, patch, info.schema, 0, new Budget()) as T;
 }

@@ -37,9 +37,10 @@ function keepAllocated(spec: ServiceSpec, old: ServiceSpec): void {
   }
   if (needsNodePort(old) && needsNodePort(spec)) {
     const used = new Set((spec.ports ?? []).map((port) => `${port.protocol}/${port.nodePort ?? 0}`));
+    const oldPorts = new Map(old.ports?.toReversed().map((port) => [`${port.protocol}/${port.port}`, port]));
     for (const port of spec.ports ?? []) {
       if ((port.nodePort ?? 0) !== 0) continue;
-      const before = (old.ports ?? []).find((entry) => entry.protocol === port.protocol && entry.port === port.port);
+      const before = oldPorts.get(`${port.protocol}/${port.port}`);
       if (before?.nodePort === undefined || used.has(`${port.protocol}/${before.nodePort}`)) continue;
       port.nodePort = before.nodePort;
       used.add(`${port.protocol}/${before.nodePort}`);

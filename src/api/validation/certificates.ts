@@ -19,8 +19,10 @@ export function validateCertificateRequest(errors: FieldErrors, request: Certifi
   validateRequestText(errors, spec.request);
   const usages = spec.usages ?? [];
   if (usages.length === 0) errors.required('spec.usages');
+  const seen = new Set<string>();
   for (const [index, usage] of usages.entries()) {
-    if (usages.indexOf(usage) !== index) errors.duplicate(`spec.usages[${index}]`, usage);
+    if (seen.has(usage)) errors.duplicate(`spec.usages[${index}]`, usage);
+    seen.add(usage);
   }
   if (spec.signerName === LEGACY_SIGNER) {
     errors.invalid('spec.signerName', spec.signerName, 'the legacy signerName is not allowed via this API version');

@@ -1,7 +1,7 @@
 /** Rules of changes to pods (core/v1 `ValidatePodUpdate`): little may change once a pod exists. */
 import type { DeepReadonly } from '../object.js';
 import { semanticEqual } from '../strategy/equality.js';
-import type { Pod, PodSpec, Toleration } from '../types/core-v1.js';
+import type { NodeSelectorRequirement, Pod, PodSpec, Toleration } from '../types/core-v1.js';
 import { lineDifference } from './difference.js';
 import type { FieldErrors } from './field-errors.js';
 
@@ -48,6 +48,9 @@ type Required = NonNullable<ReadSpec['affinity']>['nodeAffinity'];
 const termsOf = (affinity: Required) =>
   affinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
 
+const requirementKey = ({ key, operator, values }: DeepReadonly<NodeSelectorRequirement>) =>
+  JSON.stringify([key, operator, values ?? []]);
+
 /** While gates hold a pod back, where it may go can be narrowed down, never widened. */
 function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void {
   for (const [key, value] of Object.entries(old.nodeSelector ?? {})) {
@@ -65,7 +68,8 @@ function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void
   }
   before.forEach((term, index) => {
     for (const list of ['matchExpressions', 'matchFields'] as const) {
-      const kept = term[list]?.every((entry) => now[index]?.[list]?.some((other) => semanticEqual(entry, other)));
+      const present = new Set(now[index]?.[list]?.map(requirementKey));
+      const kept = term[list]?.every((entry) => present.has(requirementKey(entry)));
       if (kept === false) {
         errors.invalid(`${at}[${index}]`, now[index], 'only additions are allowed (no mutations or deletions)');
       }
@@ -73,8 +77,9 @@ function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void
   });
 }
 
-const sameToleration = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
-  semanticEqual({ ...a, tolerationSeconds: 0 }, { ...b, tolerationSeconds: 0 });
+/** All but `tolerationSeconds`. */
+const tolerationKey = ({ key, operator, value, effect }: DeepReadonly<Toleration>) =>
+  JSON.stringify([key, operator, value, effect]);
 
 export function validatePodUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, before: DeepReadonly<Pod>): void {
   const { spec } = pod;
@@ -97,8 +102,9 @@ export function validatePodUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, b
       errors.invalid('spec.activeDeadlineSeconds', deadline, 'must be less than or equal to previous value');
     }
   }
+  const tolerations = new Set(spec.tolerations?.map(tolerationKey));
   for (const toleration of old.tolerations ?? []) {
-    if (!(spec.tolerations ?? []).some((entry) => sameToleration(entry, toleration))) {
+    if (!tolerations.has(tolerationKey(toleration))) {
       errors.forbidden('spec.tolerations', 'existing toleration can not be modified except its tolerationSeconds');
       break;
     }

@@ -30,13 +30,13 @@ function validateContainers(errors: FieldErrors, at: string, spec: ReadSpec, vol
     const role = { init: true, ephemeral: false, graceSeconds };
     validateContainer(errors, `${at}.initContainers[${index}]`, container, role, volumes, names);
   });
+  const targets = new Set(containers.map(({ name }) => name));
   (spec.ephemeralContainers ?? []).forEach((container, index) => {
     const field = `${at}.ephemeralContainers[${index}]`;
     const role = { init: false, ephemeral: true, graceSeconds };
     validateContainer(errors, field, container as DeepReadonly<Container>, role, volumes, names);
     const target = container.targetContainerName;
-    if (target && !containers.some(({ name }) => name === target))
-      errors.notFound(`${field}.targetContainerName`, target);
+    if (target && !targets.has(target)) errors.notFound(`${field}.targetContainerName`, target);
   });
   hostPortConflicts(errors, at, containers, spec.hostNetwork === true);
 }

@@ -21,9 +21,11 @@ export function validateServiceFamilies(errors: FieldErrors, spec: Spec): void {
   if (clusterIP !== '' && clusterIPs.length > 0 && clusterIPs[0] !== clusterIP) {
     errors.invalid(`${IPS}[0]`, clusterIPs, 'first value must match `clusterIP`');
   }
+  const seen = new Set<string>();
   ipFamilies.forEach((family, index) => {
     errors.oneOf(`${FAMILIES}[${index}]`, family, ['IPv4', 'IPv6']);
-    if (ipFamilies.indexOf(family) < index) errors.duplicate(`${FAMILIES}[${index}]`, family);
+    if (seen.has(family)) errors.duplicate(`${FAMILIES}[${index}]`, family);
+    seen.add(family);
   });
   errors.oneOf(POLICY, ipFamilyPolicy, ['PreferDualStack', 'RequireDualStack', 'SingleStack']);
   clusterIPs.forEach((ip, index) => {
