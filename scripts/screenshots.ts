@@ -45,7 +45,10 @@ try {
   await page.goto((await must(skein, args, { env })).trim());
   await shoot('overview', /needs the ConfigMap settings/);
   await open('Nodes');
-  await page.getByRole('row', { name: /^h2.*of/ }).getByRole('link').click();
+  await page
+    .getByRole('row', { name: /^h2.*of/ })
+    .getByRole('link')
+    .click();
   await page.getByRole('tab', { name: 'Hardware' }).click();
   await page.setViewportSize({ width: 1100, height: 720 });
   await shoot('node', 'Disks');

@@ -40,7 +40,8 @@ export const kubernetes: Bench = {
   async run(context): Promise<Figure[]> {
     const programs = process.env['KUBERNETES_BIN'] ?? '';
     const isInstalled = existsSync(join(programs, 'kube-apiserver'));
-    if (!isInstalled) context.log('!! KUBERNETES_BIN has no kube-apiserver: measuring skein alone (see docs/benchmarks.md)');
+    if (!isInstalled)
+      context.log('!! KUBERNETES_BIN has no kube-apiserver: measuring skein alone (see docs/benchmarks.md)');
     const theirs = isInstalled ? await measure('kubernetes', programs, context) : () => [];
     const ours = await measure('skein', isInstalled ? programs : '/usr/bin', context);
     return FIGURES.map(([name, what, unit]) => ({
