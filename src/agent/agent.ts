@@ -41,7 +41,7 @@ import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { raisePriority } from '../host/priority.js';
-import { preflight } from './preflight.js';
+import { preflight } from '../installation/preflight.js';
 import { createStore } from './store.js';
 import { StoreConditions } from '../cluster/store-damage.js';
 import { storeKeyFor } from '../security/identity/store-key.js';

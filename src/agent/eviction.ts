@@ -1,5 +1,4 @@
 /** What keeps this machine from running full: node-pressure eviction and the removal of unused images, put together. */
-import { readFile, statfs } from 'node:fs/promises';
 import type { Command } from '../host/command.js';
 import { NODES } from '../api/resource.js';
 import { createEventRecorder } from '../client/event-recorder.js';
@@ -8,11 +7,12 @@ import { ImageCollector } from '../node/images/image-collector.js';
 import type { PeerImages } from '../node/images/peer-images.js';
 import { EvictionManager } from '../node/kubelet/eviction/eviction-manager.js';
 import { PodMeter } from '../node/kubelet/eviction/pod-meter.js';
-import { parseThresholds, type Reading, type Readings } from '../node/kubelet/eviction/thresholds.js';
+import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { Image, Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
 import type { NodeDeps } from './kubelet.js';
+import { imageRoom, readMachine } from '../node/kubelet/eviction/machine-readings.js';
 
 type ManagedKubelet = Pick<Kubelet, 'running' | 'evict'>;
 
@@ -97,56 +97,4 @@ async function keptElsewhere(peers: PeerImages, image: Image, server: string): P
     if (found?.id !== image.id || !found.peers.some((peer) => peer < server)) return false;
   }
   return image.tags.length > 0;
-}
-
-async function imageRoom(runtime: Runtime): Promise<Reading | undefined> {
-  const directory = await runtime.imageDirectory().catch(() => undefined);
-  return directory === undefined ? undefined : (await readDisk(directory)).room;
-}
-
-interface Disk {
-  readonly room: Reading | undefined;
-  readonly inodes: Reading | undefined;
-}
-
-/** As df(1) counts: what is kept for root is nobody's to use. */
-async function readDisk(path: string): Promise<Disk> {
-  try {
-    const { blocks, bfree, bavail, bsize, files, ffree } = await statfs(path);
-    return {
-      room: blocks === 0 ? undefined : { available: bavail * bsize, capacity: (blocks - bfree + bavail) * bsize },
-      // Some file systems (btrfs) have no number of them.
-      inodes: files === 0 ? undefined : { available: ffree, capacity: files },
-    };
-  } catch {
-    return { room: undefined, inodes: undefined };
-  }
-}
-
-async function readMachine(dataDir: string, images: () => Promise<Reading | undefined>): Promise<Readings> {
-  const [nodefs, imagefs, memory, pids] = await Promise.all([readDisk(dataDir), images(), readMemory(), readPids()]);
-  const readings = {
-    'memory.available': memory,
-    'nodefs.available': nodefs.room,
-    'nodefs.inodesFree': nodefs.inodes,
-    'imagefs.available': imagefs,
-    'pid.available': pids,
-  };
-  return Object.fromEntries(Object.entries(readings).filter(([, reading]) => reading !== undefined));
-}
-
-async function readMemory(): Promise<Reading | undefined> {
-  const text = await readFile('/proc/meminfo', 'utf8').catch(() => '');
-  // regex-exempt: the names are constants, and the text is the kernel's.
-  const bytes = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(text)?.[1] ?? NaN) * 1024;
-  const [available, capacity] = [bytes('MemAvailable'), bytes('MemTotal')];
-  return Number.isFinite(available) && Number.isFinite(capacity) ? { available, capacity } : undefined;
-}
-
-async function readPids(): Promise<Reading | undefined> {
-  const read = (path: string) => readFile(path, 'utf8').catch(() => '');
-  const [load, max] = await Promise.all([read('/proc/loadavg'), read('/proc/sys/kernel/pid_max')]);
-  const running = Number(/\/(\d+)/.exec(load)?.[1] ?? NaN);
-  const capacity = Number(max);
-  return Number.isFinite(running) && capacity > 0 ? { available: capacity - running, capacity } : undefined;
 }

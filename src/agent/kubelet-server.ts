@@ -1,7 +1,6 @@
 /** Wires the kubelet's HTTP servers and the routes that skein adds to them. */
 import { inNetwork, parseAddress, parseNetwork } from '../base/ip-address.js';
 import { ImageServer } from '../node/images/image-server.js';
-import { STATUS_PATH } from '../node/images/peer-images.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
 import type { Runtime } from '../node/runtime/runtime.js';
@@ -71,15 +70,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },
       renewals: settings.certificates,
       authorize: kubeletAuthorization(settings.access, nodeName),
-      extra: [
-        serveArchive,
-        ...parts.handlers,
-        (request, response) => {
-          if (!request.url?.startsWith(STATUS_PATH)) return false;
-          void imageServer.handle(request, response);
-          return true;
-        },
-      ],
+      extra: [serveArchive, ...parts.handlers, (request, response) => imageServer.handle(request, response)],
     },
   );
 }

@@ -15,7 +15,7 @@ import { nodeReference } from './eviction.js';
 import { createIngress } from './ingress.js';
 import { type NodeDeps } from './kubelet.js';
 import { readMachineFacts } from '../host/machine-facts.js';
-import { leaveFormerRuntime } from './former-runtime.js';
+import { leaveFormerRuntime } from '../node/runtime/previous-runtime.js';
 import { endPods } from '../node/runtime/leftover-pods.js';
 import type { LocalNode } from '../cluster/node-name-claim.js';
 import { createPolicies, guarded, removePolicies } from './policy.js';

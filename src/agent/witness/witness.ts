@@ -28,7 +28,7 @@ import { createPeerNetwork } from '../../cluster/peer-network.js';
 import { PeerSearch } from '../../cluster/peer-search.js';
 import { replicaSettings } from '../replica-settings.js';
 import { witnessNetwork } from '../../cluster/witness/witness-network.js';
-import { removeDamagedStores, scrubStore } from './scrub.js';
+import { removeDamagedStores, scrubStore } from '../../cluster/witness/scrub.js';
 import { enrolWitness } from './witness-identity.js';
 import type { RunOptions } from '../run-options.js';
 

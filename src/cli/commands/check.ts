@@ -1,7 +1,7 @@
 /** `skein check`: whether this machine can be a peer, and what it lacks. */
 import type { Command } from 'commander';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
-import { pingContainerd, pingDocker } from '../../agent/preflight.js';
+import { pingContainerd, pingDocker } from '../../installation/preflight.js';
 import { systemCommand } from '../../host/command.js';
 import { judge, readMachine, type EngineFacts, type Finding } from '../../installation/checks.js';
 import { hasNetwork } from '../../installation/observe.js';

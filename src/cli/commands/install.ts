@@ -4,7 +4,7 @@ import { readlink } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { parseDocument } from 'yaml';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
-import { checkToken } from '../../agent/preflight.js';
+import { checkToken } from '../../installation/preflight.js';
 import { systemCommand, runOrThrow } from '../../host/command.js';
 import type { Finding } from '../../installation/checks.js';
 import { listImages, loadImages } from '../../installation/containers.js';

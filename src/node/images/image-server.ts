@@ -31,10 +31,16 @@ export class ImageServer {
     this.maxStreams = options.maxStreams ?? 4;
   }
 
-  /** Answers the request if it is one of ours; false when it is not. Never rejects. */
-  async handle(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
+  /** Answers the request if it is one of ours; false when it is not. */
+  handle(request: IncomingMessage, response: ServerResponse): boolean {
     const url = new URL(request.url ?? '/', 'https://node');
     if (url.pathname !== STATUS_PATH && url.pathname !== BLOB_PATH) return false;
+    void this.answer(url, request, response);
+    return true;
+  }
+
+  /** Never rejects. */
+  private async answer(url: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const reference = url.searchParams.get('ref') ?? '';
     try {
       if (request.method !== 'GET') refuse(response, 405, 'only GET');
@@ -47,7 +53,6 @@ export class ImageServer {
       if (response.headersSent) response.destroy();
       else refuse(response, 500, errorText(error));
     }
-    return true;
   }
 
   private async sendStatus(reference: string, platform: string | undefined, response: ServerResponse): Promise<void> {

@@ -219,6 +219,16 @@ describe('the ports of an agent, given fuzzed input', function () {
   it('serve the kubelet API', () =>
     fuzzHttp(200, requests(KUBELET_PATHS), (request, isAdmin) => exchange(tls(ports.kubelet, isAdmin), request)));
 
+  it('answer a path that only begins like a route of the kubelet', async () => {
+    for (const path of KUBELET_PATHS.filter((one) => one.startsWith('/skein/'))) {
+      const socket = tls(ports.kubelet, true);
+      socket.write(`GET ${path}/more HTTP/1.1\r\nHost: a\r\n\r\n`);
+      const [head] = (await once(socket, 'data')) as [Buffer];
+      socket.destroy();
+      assert.match(head.toString(), /^HTTP\/1\.1 [45]/, path);
+    }
+  });
+
   it('serve upgrades and CONNECT on the kubelet port', () =>
     fuzzHttp(150, upgrades([...KUBELET_STREAMS, '/metrics']), (request, isAdmin) =>
       exchange(tls(ports.kubelet, isAdmin), request),

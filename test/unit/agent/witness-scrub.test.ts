@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { removeDamagedStores, scrubStore } from '../../../src/agent/witness/scrub.js';
+import { removeDamagedStores, scrubStore } from '../../../src/cluster/witness/scrub.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';

@@ -155,7 +155,7 @@ describe('images of peers', () => {
     Object.assign(peer.runtime.addImage(image), { platform });
     const server = new ImageServer(peer.runtime, silentLogger);
     const http = createServer((request, response) => {
-      void server.handle(request, response).then((ours) => ours || response.writeHead(404).end());
+      if (!server.handle(request, response)) response.writeHead(404).end();
     });
     http.listen(0, '127.0.0.1');
     await once(http, 'listening');

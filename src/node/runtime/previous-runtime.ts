@@ -4,13 +4,12 @@
  */
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Service } from '../base/lifecycle.js';
-import { errorText, type Logger } from '../base/log.js';
-import type { Runtime } from '../node/runtime/runtime.js';
-import type { AgentConfig } from './config.js';
-import { endPods } from '../node/runtime/leftover-pods.js';
+import type { Service } from '../../base/lifecycle.js';
+import { errorText, type Logger } from '../../base/log.js';
+import type { Runtime } from './runtime.js';
+import { endPods } from './leftover-pods.js';
 
-type Name = AgentConfig['runtime'];
+type Name = 'docker' | 'containerd' | 'process' | 'fake';
 
 const FILE = 'name';
 

@@ -11,7 +11,7 @@ import { ClassicLevel } from 'classic-level';
 import type { Clock } from '../../base/clock.js';
 import { renameForGood } from '../../base/directories.js';
 import type { Logger } from '../../base/log.js';
-import { isSecret, scrubbed } from '../../cluster/witness/secret-records.js';
+import { isSecret, scrubbed } from './secret-records.js';
 import { DiskCorrupt } from '../../store/disk.js';
 import { LevelDisk } from '../../store/level-disk.js';
 import { UnreadableData } from '../../store/log-entry.js';

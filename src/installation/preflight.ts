@@ -8,8 +8,15 @@ import { makeDirectories } from '../base/directories.js';
 import { hasIdentity } from '../security/ca/has-identity.js';
 import { loadIdentity } from '../security/ca/identity-store.js';
 import { parseToken } from '../security/ca/token.js';
-import type { AgentConfig } from './config.js';
-import { DOCKER_SNAP_PROBLEM, isDockerSnap } from '../installation/docker-snap.js';
+import { DOCKER_SNAP_PROBLEM, isDockerSnap } from './docker-snap.js';
+
+interface PreflightSettings extends Readonly<Record<'apiPort' | 'p2pPort' | 'kubeletPort' | 'readOnlyPort', number>> {
+  readonly dataDir: string;
+  readonly join?: string | undefined;
+  readonly runtime: string;
+  readonly dockerHost: string;
+  readonly containerdAddress: string;
+}
 
 export class PreflightError extends Error {
   readonly code = 'ERR_PREFLIGHT';
@@ -20,7 +27,7 @@ export const checkToken = (text: string): void => void parseToken(text, 0);
 
 const PING_TIMEOUT_MS = 10_000;
 
-export async function preflight(config: AgentConfig, address: string): Promise<void> {
+export async function preflight(config: PreflightSettings, address: string): Promise<void> {
   await checkDataDir(config.dataDir);
   // Whoever gives another cluster's token is told so, rather than that this machine's agent has the ports.
   if (config.join !== undefined) await loadIdentity(config.dataDir, { caHash: parseToken(config.join, 0).caHash });
@@ -58,7 +65,7 @@ async function checkDataDir(dir: string): Promise<void> {
   }
 }
 
-async function checkPorts(config: AgentConfig, address: string): Promise<void> {
+async function checkPorts(config: PreflightSettings, address: string): Promise<void> {
   const ports = {
     apiPort: '--api-port',
     p2pPort: '--p2p-port',

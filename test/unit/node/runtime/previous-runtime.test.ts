@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../../../src/base/log.js';
-import { leaveFormerRuntime } from '../../../src/agent/former-runtime.js';
-import type { Runtime } from '../../../src/node/runtime/runtime.js';
+import { silentLogger } from '../../../../src/base/log.js';
+import { leaveFormerRuntime } from '../../../../src/node/runtime/previous-runtime.js';
+import type { Runtime } from '../../../../src/node/runtime/runtime.js';
 
 describe('a machine that is told to use another runtime', () => {
   let directory: string;

@@ -5,7 +5,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../../src/agent/config.js';
-import { preflight } from '../../../src/agent/preflight.js';
+import { preflight } from '../../../src/installation/preflight.js';
 import { asOrdinaryUser } from '../ordinary-user.js';
 
 describe('what an agent looks at before it starts', () => {
