@@ -34,7 +34,7 @@ const isUnavailable = ({ status }: APIService) =>
 /** Counting takes a while where there is much: as upstream, once a minute. */
 const COUNTED_FOR_MS = 60_000;
 
-export class ClusterFigures {
+export class ClusterMetrics {
   private counted: { readonly atMs: number; readonly text: string } | undefined;
 
   constructor(

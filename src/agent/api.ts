@@ -36,7 +36,7 @@ import type { Certificates } from '../security/identity/certificates.js';
 import { Upgrades } from '../admin/upgrades.js';
 import type { AgentConfig } from './config.js';
 import type { Audit } from './audit.js';
-import { ClusterFigures } from '../admin/cluster-metrics.js';
+import { ClusterMetrics } from '../admin/cluster-metrics.js';
 import { processHarm } from '../admin/chaos.js';
 import { Dashboard, dashboardPeers } from '../admin/dashboard.js';
 import { fencedStore } from '../cluster/fencing.js';
@@ -113,7 +113,7 @@ export function createApi(
   });
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));
   const resourceMetrics = new ResourceMetrics({ reads, clock, sampler });
-  const figures = new ClusterFigures(clock, replica, registry);
+  const figures = new ClusterMetrics(clock, replica, registry);
   return {
     ...pipeline,
     metricsApis: new MetricsApis({ ...pipeline, registry, resourceMetrics }),

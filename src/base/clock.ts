@@ -2,7 +2,7 @@
  * The clock seam. Every component takes a `Clock`; nothing outside `base/` calls `Date.now` or `setTimeout`, so the
  * simulator can run the real code on virtual time.
  */
-import { Pulse } from './pulse.js';
+import { CoalescedIntervals } from './coalesced-intervals.js';
 
 /** Cancels a timer; calling it again, or after the timer fired, does nothing. */
 export type Cancel = () => void;
@@ -31,7 +31,7 @@ const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
 const STEP_LOOK_MS = 1_000;
 const LEAST_STEP_MS = 500;
 
-const pulse = new Pulse();
+const pulse = new CoalescedIntervals();
 const steps = new Set<() => void>();
 let endLooks: Cancel | undefined;
 

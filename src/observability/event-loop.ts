@@ -6,7 +6,7 @@ import { createHistogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
 import type { Clock } from '../base/clock.js';
 
-/** As heartbeats: the most frequent interval of a process sets the beat of all others (`base/pulse.ts`). */
+/** As heartbeats: the most frequent interval of a process sets the beat of all others (`base/coalesced-intervals.ts`). */
 const LOOK_MS = 250;
 /** Looks come a little early or late by themselves. */
 const INEXACT_MS = 25;

@@ -9,7 +9,7 @@ import { Apply } from './views/apply.js';
 import { Cluster } from './views/cluster.js';
 import { Conflicts } from './views/conflicts.js';
 import { NodePage, Nodes } from './views/nodes.js';
-import { Now } from './views/now.js';
+import { Now } from './views/overview.js';
 import { Kinds, ObjectPage, ObjectsOfKind } from './views/objects.js';
 import { PodPage } from './views/pod.js';
 import { Pods } from './views/pods.js';

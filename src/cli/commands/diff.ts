@@ -5,7 +5,7 @@ import type { CliContext } from '../context.js';
 import { fieldLine, type ShownField } from '../printers/changes.js';
 import { jsonText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
-import { pastOf } from '../past.js';
+import { pastOf } from '../object-history.js';
 
 /** What `GET /skein/v1/history/…?from=` answers; null where there was no such object. */
 interface Difference {

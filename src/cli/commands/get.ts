@@ -11,7 +11,7 @@ import { describeFailure, SilentExit, UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { jsonText, yamlText } from '../printers/documents.js';
 import { TABLE_ACCEPT, tableRows, type ServerTable, type TableStyle } from '../printers/table.js';
-import { askPast } from '../past.js';
+import { askPast } from '../object-history.js';
 import { ServedResources, type ServedResource } from '../resources.js';
 import { parseTargets, resolveTargets, singularOf, type Target, type TargetWords } from '../targets.js';
 

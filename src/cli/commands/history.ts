@@ -5,7 +5,7 @@ import type { CliContext } from '../context.js';
 import { columns } from '../printers/columns.js';
 import { fieldLine, type ShownField } from '../printers/changes.js';
 import { jsonText } from '../printers/documents.js';
-import { pastOf } from '../past.js';
+import { pastOf } from '../object-history.js';
 
 /** What `GET /skein/v1/history/…` answers. */
 interface History {

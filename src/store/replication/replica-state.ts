@@ -23,7 +23,7 @@ import type { Batch } from './batch.js';
 import { AppliedWaiters } from './applied-waiters.js';
 import { FrameLog, type KeptFrame } from './frame-log.js';
 import { SnapshotInstall } from './snapshot-install.js';
-import { LaterWrites, type ChangedRecords } from './later-writes.js';
+import { DeferredWrites, type ChangedRecords } from './deferred-writes.js';
 import { LoggedReplies } from './logged-replies.js';
 import { levelOf, REGISTRY_KEY, type PeerRegistry } from './peer-registry.js';
 import type { ReplicaStorage } from './storage.js';
@@ -89,7 +89,7 @@ export class ReplicaState {
   private readonly ownMerged = new Map<Revision, ObjectRecord>();
   /** Records that came as they go to the disk, until they are there. */
   private readonly encoded = new WeakMap<ObjectRecord, Uint8Array>();
-  private readonly later: LaterWrites;
+  private readonly later: DeferredWrites;
   private tombstones = new Map<string, Stamp>();
   private readonly waiters = new AppliedWaiters();
   private readonly shelf = new RecordPacker();
@@ -112,7 +112,7 @@ export class ReplicaState {
     this.history = new ObjectHistory(limits.objectHistory);
     this.table = new ObjectTable({ historyEvents: limits.historyEvents }, this.history);
     this.replies = new LoggedReplies(limits.replies);
-    this.later = new LaterWrites(
+    this.later = new DeferredWrites(
       deps.clock,
       limits.flushDelayMs,
       (changed) => this.write(changed),

@@ -11,7 +11,7 @@ import { Events } from '../parts/events.js';
 import { Failure } from '../parts/failure.js';
 import { useDocuments } from '../parts/lazy.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
-import { ObjectPast } from '../parts/past.js';
+import { ObjectPast } from '../parts/history.js';
 import { Age, Dim } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';

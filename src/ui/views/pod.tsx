@@ -12,7 +12,7 @@ import type { LogSource } from '../net/log-merge.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
 import { Log } from '../parts/log.js';
-import { ObjectPast } from '../parts/past.js';
+import { ObjectPast } from '../parts/history.js';
 import { Shell } from '../parts/shell.js';
 import { Age, Dim, Facts, Link, State } from '../parts/small.js';
 import { Tabs } from '../parts/tabs.js';
@@ -20,7 +20,7 @@ import { UseCharts } from '../parts/use-chart.js';
 import { VolumeUse } from '../parts/volume-use.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
-import { TroubleCard } from './now.js';
+import { TroubleCard } from './overview.js';
 
 export function PodPage({ namespace, name }: { readonly namespace: string; readonly name: string }): JSX.Element {
   const app = useApp();

@@ -9,7 +9,7 @@ import { endsOf, waysTo, type End, type Way } from '../model/service-ways.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
-import { ObjectPast } from '../parts/past.js';
+import { ObjectPast } from '../parts/history.js';
 import { Age, Dim, Facts, Link, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';

@@ -12,12 +12,12 @@ import { Diff } from '../parts/diff.js';
 import { Events } from '../parts/events.js';
 import { useDocuments } from '../parts/lazy.js';
 import { Log } from '../parts/log.js';
-import { ObjectPast } from '../parts/past.js';
+import { ObjectPast } from '../parts/history.js';
 import { Age, Dim, Facts } from '../parts/small.js';
 import { Table } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';
 import { change, restart, scale, useWorkloads, WORKLOAD_KINDS } from '../workloads.js';
-import { TroubleCard } from './now.js';
+import { TroubleCard } from './overview.js';
 import { logSourcesOf, useSteady } from './pod.js';
 import { POD_COLUMNS, podHref } from './pods.js';
 

@@ -24,7 +24,7 @@ import {
   denial,
   dryRunRefusal,
   InvalidResponse,
-  type Remarks,
+  type WebhookWarnings,
   requestOf,
   reviewOf,
   verdictOf,
@@ -67,7 +67,7 @@ export class Mutation {
   constructor(
     private readonly dispatcher: Dispatcher,
     private readonly hooks: readonly CompiledWebhook[],
-    readonly remarks: Remarks,
+    readonly remarks: WebhookWarnings,
   ) {}
 
   get changed(): boolean {
@@ -140,7 +140,7 @@ export class Dispatcher {
   async validate(
     hooks: readonly CompiledWebhook[],
     subject: AdmissionSubject,
-    remarks: Remarks,
+    remarks: WebhookWarnings,
   ): Promise<{ readonly asked: boolean }> {
     const called: { readonly hook: CompiledWebhook; readonly named: NamedSubject }[] = [];
     for (const hook of hooks) {

@@ -17,7 +17,7 @@ import { WebhookConfigurations } from './configurations.js';
 import { createRehearsal } from './rehearsal.js';
 import { WebhookClient } from './webhook-client.js';
 import { equivalentsIn, inVersion, sentKind, subresourceView } from '../equivalents.js';
-import type { AdmissionSubject, Remarks } from './review.js';
+import type { AdmissionSubject, WebhookWarnings } from './review.js';
 import { WebhookStage } from './webhook-stage.js';
 
 export interface WebhookDeps {
@@ -71,7 +71,7 @@ function judgeUnwritten(
   policies: AdmissionPlugin,
   { clock, store }: WebhookDeps,
   subject: AdmissionSubject,
-  remarks: Remarks,
+  remarks: WebhookWarnings,
 ): void {
   const { object, oldObject: _old, kind, ...request } = subject;
   const attributes: AdmissionAttributes = {

@@ -175,7 +175,7 @@ export const dryRunRefusal = ({ name }: CompiledWebhook): ApiError =>
   badRequest(`admission webhook "${name}" does not support dry run`);
 
 /** What webhooks add to the answer besides their verdict. */
-export class Remarks {
+export class WebhookWarnings {
   warnings: string[] = [];
   annotations: Record<string, string> = {};
 

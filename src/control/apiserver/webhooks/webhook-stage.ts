@@ -32,7 +32,7 @@ import {
   withoutAllocations,
 } from './request-forms.js';
 import type { Rehearse } from './rehearsal.js';
-import { bodySubject, Remarks, type AdmissionSubject } from './review.js';
+import { bodySubject, WebhookWarnings, type AdmissionSubject } from './review.js';
 
 /** What a request that writes nothing came to. */
 export interface AdmittedSubject {
@@ -43,7 +43,7 @@ export interface AdmittedSubject {
 
 export interface WebhookStageDeps extends DispatcherDeps {
   /** Admission policies, for requests that the sequencer never sees. Throws to refuse. */
-  readonly policies: { validate(subject: AdmissionSubject, remarks: Remarks): void };
+  readonly policies: { validate(subject: AdmissionSubject, remarks: WebhookWarnings): void };
   readonly configurations: WebhookConfigurations;
   readonly registry: KindRegistry;
   readonly rehearse: Rehearse;
@@ -88,7 +88,7 @@ export class WebhookStage {
    */
   async admit(subject: AdmissionSubject, settle: Settle): Promise<AdmittedSubject> {
     const { configurations, policies } = this.deps;
-    const remarks = new Remarks();
+    const remarks = new WebhookWarnings();
     const concerned = configurations.concern(subject, () => this.deps.equivalents(subject));
     const mutated = concerned
       ? await new Mutation(this.dispatcher, configurations.mutating, remarks).run(subject, settle)
@@ -111,7 +111,7 @@ export class WebhookStage {
   }
 
   private async write(store: ObjectStore, id: string, request: WriteRequest): Promise<WriteReply> {
-    const remarks = new Remarks();
+    const remarks = new WebhookWarnings();
     for (let attempt = 0; ; attempt++) {
       remarks.clear();
       let outcome: Attempt;
@@ -130,7 +130,7 @@ export class WebhookStage {
     }
   }
 
-  private async attempt(store: ObjectStore, id: string, request: WriteRequest, remarks: Remarks): Promise<Attempt> {
+  private async attempt(store: ObjectStore, id: string, request: WriteRequest, remarks: WebhookWarnings): Promise<Attempt> {
     const { verb, subresource, group, resource } = request;
     if (verb === 'create' && (subresource !== '' || (group === '' && resource === 'bindings'))) {
       return this.attemptBody(store, id, request, remarks);
@@ -151,7 +151,7 @@ export class WebhookStage {
     return this.attemptObject(store, id, request, attributes, bases, remarks, refused);
   }
 
-  private async askAboutDeletion(subject: AdmissionSubject, remarks: Remarks): Promise<void> {
+  private async askAboutDeletion(subject: AdmissionSubject, remarks: WebhookWarnings): Promise<void> {
     const { configurations } = this.deps;
     await new Mutation(this.dispatcher, configurations.mutating, remarks).run(
       subject,
@@ -166,7 +166,7 @@ export class WebhookStage {
     request: WriteRequest,
     attributes: AdmissionAttributes,
     bases: Admitted['bases'],
-    remarks: Remarks,
+    remarks: WebhookWarnings,
     refused: () => Promise<Attempt>,
   ): Promise<Attempt> {
     const isNew = attributes.operation === 'CREATE';
@@ -212,7 +212,7 @@ export class WebhookStage {
     attributes: AdmissionAttributes,
     bases: Admitted['bases'],
     unnamed: boolean,
-    remarks: Remarks,
+    remarks: WebhookWarnings,
   ): Promise<{ object: KubeObject | undefined; changed: boolean }> {
     const info = this.infoOf(request);
     const isNew = attributes.operation === 'CREATE';
@@ -233,7 +233,7 @@ export class WebhookStage {
   }
 
   /** Bindings, evictions and the like: the body itself is what webhooks are asked about. */
-  private async attemptBody(store: ObjectStore, id: string, request: WriteRequest, remarks: Remarks): Promise<Attempt> {
+  private async attemptBody(store: ObjectStore, id: string, request: WriteRequest, remarks: WebhookWarnings): Promise<Attempt> {
     const info = this.infoOf(request);
     const kind = this.kindOf(request, info);
     const { configurations } = this.deps;

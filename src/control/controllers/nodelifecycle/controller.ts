@@ -18,7 +18,7 @@ import type { SharedDeps } from '../deps.js';
 import { BY_NODE } from '../informer-set.js';
 import { listening } from '../listening.js';
 import { LivenessJudge, type NodeLife, type NodeLiveness } from './liveness.js';
-import { patienceLeftMs, Zones, type Pace, type Patience } from './patience.js';
+import { patienceLeftMs, Zones, type Pace, type Patience } from './eviction-limits.js';
 import { absenceTaint, hasNoExecute, plannedTaints, readyOf, unknownStatus, type Absence } from './plan.js';
 import { PodReadiness, type PodAnswers } from './pod-readiness.js';
 

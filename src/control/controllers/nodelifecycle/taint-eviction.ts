@@ -25,9 +25,9 @@ import { BY_NODE } from '../informer-set.js';
 import { listening } from '../listening.js';
 import { isPodTerminated } from '../pod-state.js';
 import { LivenessJudge, type NodeLiveness } from './liveness.js';
-import { patienceLeftMs, type Patience } from './patience.js';
+import { patienceLeftMs, type Patience } from './eviction-limits.js';
 import { KEPT, NOT_READY, readyOf, UNREACHABLE } from './plan.js';
-import { fitsOn } from './refuge.js';
+import { fitsOn } from './replacement-nodes.js';
 import { evictionMs } from './tolerations.js';
 
 export interface TaintEvictionOptions extends Patience {

@@ -10,7 +10,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
 import { putProgram } from '../../../host/put-program.js';
-import type { LoneSandbox } from '../lone-sandboxes.js';
+import type { LoneSandbox } from '../single-container-sandboxes.js';
 import { RuntimeError, type ContainerConfig, type SandboxConfig, type Warn } from '../runtime.js';
 import { jsonAny, METHODS, type FileSystemMount } from './api.js';
 import { loadDefaultProfile } from './apparmor.js';

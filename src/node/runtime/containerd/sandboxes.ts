@@ -5,13 +5,13 @@
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { LoneSandboxes, type LoneSandbox } from '../lone-sandboxes.js';
+import { SingleContainerSandboxes, type LoneSandbox } from '../single-container-sandboxes.js';
 import { RuntimeError, type PodNetwork, type Sandbox, type SandboxConfig } from '../runtime.js';
 import { SandboxNetwork } from '../sandbox-network.js';
 import { isRunning, type Containers, type TrackedContainer } from './containers.js';
 
 export class Sandboxes {
-  readonly lone: LoneSandboxes;
+  readonly lone: SingleContainerSandboxes;
   readonly network: SandboxNetwork;
   /** Containers that are known to have their pod's network. */
   private readonly settled = new Set<string>();
@@ -21,7 +21,7 @@ export class Sandboxes {
     private readonly containers: Containers,
     stateDirectory: string,
   ) {
-    this.lone = new LoneSandboxes(join(stateDirectory, 'lone'));
+    this.lone = new SingleContainerSandboxes(join(stateDirectory, 'lone'));
     this.network = new SandboxNetwork(deps.network);
   }
 

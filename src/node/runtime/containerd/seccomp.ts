@@ -87,7 +87,7 @@ swapoff swapon sysfs uselib userfaultfd ustat vm86 vm86old
 `;
 
 /** Without x32, which kernels of distributions leave off: each costs a container's start 10 ms of processor time. */
-const BY_PROCESSOR: Readonly<Record<string, { readonly architectures: readonly string[]; readonly names: string }>> = {
+const BY_ARCHITECTURE: Readonly<Record<string, { readonly architectures: readonly string[]; readonly names: string }>> = {
   x64: { architectures: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86'], names: 'arch_prctl modify_ldt' },
   arm64: {
     architectures: ['SCMP_ARCH_ARM', 'SCMP_ARCH_AARCH64'],
@@ -113,7 +113,7 @@ const when = (rule: SeccompRule, op: string, value: number, valueTwo?: number): 
 });
 
 export function defaultProfile(capabilities: readonly string[], arch: string = process.arch): SeccompProfile {
-  const own = BY_PROCESSOR[arch];
+  const own = BY_ARCHITECTURE[arch];
   const granted = capabilities.flatMap((name) => ownValue(BY_CAPABILITY, name) ?? []);
   // clone3 is left to fail with ENOSYS: C libraries then use clone, whose flags a filter can read.
   const decided = new Set([...granted.flatMap(words), 'clone', 'clone3']);
@@ -178,7 +178,7 @@ export function readProfile(
   { arch, kernel }: { readonly arch: string; readonly kernel: string } = { arch: process.arch, kernel: release() },
 ): SeccompProfile {
   const { archMap, syscalls, architectures, ...rest } = JSON.parse(text) as ProfileFile;
-  const native = BY_PROCESSOR[arch]?.architectures;
+  const native = BY_ARCHITECTURE[arch]?.architectures;
   const mapped = archMap
     ?.filter(({ architecture }) => native?.includes(architecture) ?? true)
     .flatMap(({ architecture, subArchitectures }) => [architecture, ...(subArchitectures ?? [])]);

@@ -3,7 +3,7 @@
  *
  * A sandbox is a container that only waits; it holds the pod's network, IPC and (when shared) process namespaces, and
  * the pod's other containers join them. It makes a network namespace, and {@link PodNetwork} connects it; without a
- * PodNetwork it is on Docker's default bridge (single-node tests). Pods of one container do without it: {@link LonePods}.
+ * PodNetwork it is on Docker's default bridge (single-node tests). Pods of one container do without it: {@link SingleContainerPods}.
  * Docker never restarts anything: the kubelet does.
  *
  * Guarantees: all state is in the engine (labels), so a restarted agent adopts what runs; a failed `runSandbox` leaves
@@ -45,7 +45,7 @@ import {
   type InspectedContainer,
   type ListedContainer,
 } from './observation.js';
-import { LonePods } from './lone/lone-pods.js';
+import { SingleContainerPods } from './single-container-pods.js';
 import { enableGroupKill } from '../oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
 import { openFilesLimit } from '../open-files.js';
@@ -100,7 +100,7 @@ export class DockerRuntime implements Runtime {
   private events: EngineEvents | undefined;
   private readonly containers: EngineContainers;
   private readonly resolvConfs: ResolvConfFiles;
-  private readonly lone: LonePods;
+  private readonly lone: SingleContainerPods;
   private architecture = '';
   private lowestOomScore = -1000;
   private openFiles: number | undefined;
@@ -123,7 +123,7 @@ export class DockerRuntime implements Runtime {
     this.resolvConfs = new ResolvConfFiles(options.stateDirectory);
     const { containers, inspections, images, network } = this;
     const started = (id: string) => this.killAsGroup(id);
-    this.lone = new LonePods({ ...deps, containers, inspections, images, network, started }, options.stateDirectory);
+    this.lone = new SingleContainerPods({ ...deps, containers, inspections, images, network, started }, options.stateDirectory);
   }
 
   async version(): Promise<string> {

@@ -2,7 +2,7 @@
 import { RuntimeError, type ContainerConfig, type Mount, type SandboxConfig, type SeLinuxLabel } from '../runtime.js';
 import type { EngineFeatures } from './features.js';
 import { containerLabels, LABEL, sandboxLabels } from './labels.js';
-import { START_TARGET } from './lone/starts.js';
+import { START_TARGET } from './gated-starts.js';
 
 export interface LogLimits {
   /** Size of one log file before it is rotated, as Docker writes it; the kubelet's default is `10m`. */

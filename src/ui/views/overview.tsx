@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useApp, useObjects } from '../app.js';
 import { NODES, PODS } from '../kinds.js';
 import type { Trouble } from '../model/trouble.js';
-import { LastWords } from '../parts/last-words.js';
+import { LastLogLines } from '../parts/last-log-lines.js';
 import { Age } from '../parts/small.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
@@ -85,7 +85,7 @@ export function TroubleCard({
       </p>
       {said ? <pre class="said">{said}</pre> : undefined}
       {spoke && speaker ? (
-        <LastWords
+        <LastLogLines
           of={{ namespace: about.namespace, pod: speaker, container: spoke.container }}
           before={spoke.before}
         />

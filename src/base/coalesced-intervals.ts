@@ -15,7 +15,7 @@ interface Rider {
   dueMs: number;
 }
 
-export class Pulse {
+export class CoalescedIntervals {
   private readonly riders = new Set<Rider>();
   private timer: NodeJS.Timeout | undefined;
   private timerMs = Infinity;

@@ -20,7 +20,7 @@ export interface LoneSandbox extends PodIdentity {
 
 const SUFFIX = '.json';
 
-export class LoneSandboxes {
+export class SingleContainerSandboxes {
   private readonly known = new Map<string, LoneSandbox>();
 
   constructor(private readonly directory: string) {}

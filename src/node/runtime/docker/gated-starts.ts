@@ -9,11 +9,11 @@ import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Clock } from '../../../../base/clock.js';
-import { deferred } from '../../../../base/deferred.js';
-import { putProgram } from '../../../../host/put-program.js';
-import { RuntimeError } from '../../runtime.js';
-import { nativeProgram } from '../../../../host/native.js';
+import type { Clock } from '../../../base/clock.js';
+import { deferred } from '../../../base/deferred.js';
+import { putProgram } from '../../../host/put-program.js';
+import { RuntimeError } from '../runtime.js';
+import { nativeProgram } from '../../../host/native.js';
 
 /** Where the container has its directory; start.c knows it, too. */
 export const START_TARGET = '/dev/.skein';
@@ -25,7 +25,7 @@ const FAILURE = 'failure';
 const MAX_SOCKET_PATH = 107;
 const LOOK_MS = 50;
 
-export class Starts {
+export class GatedStarts {
   private readonly failures = new Map<string, string>();
 
   constructor(
@@ -65,8 +65,8 @@ export class Starts {
   }
 
   /** Listens for a container that is about to start. */
-  async open(path: string): Promise<Start> {
-    const start = new Start(this.clock);
+  async open(path: string): Promise<GatedStart> {
+    const start = new GatedStart(this.clock);
     const socket = join(path, SOCKET);
     await orAfter(
       'EADDRINUSE',
@@ -116,7 +116,7 @@ async function orAfter(code: string, remove: () => Promise<void>, act: () => Pro
 }
 
 /** One container on its way from its first process to its program. */
-export class Start {
+export class GatedStart {
   private server: Server | undefined;
   private waiting: Socket | undefined;
   private readonly arrived = deferred();

@@ -9,7 +9,7 @@ import type { LogSource } from '../net/log-merge.js';
 
 const LINES = 5;
 
-export function LastWords({
+export function LastLogLines({
   of: { namespace, pod, container },
   before,
 }: {

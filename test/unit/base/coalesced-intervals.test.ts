@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '../../../src/base/clock.js';
-import { Pulse } from '../../../src/base/pulse.js';
+import { CoalescedIntervals } from '../../../src/base/coalesced-intervals.js';
 
 describe('intervals that share their wake-ups', () => {
   it('are called at the same moments, whenever they began, and as often as they ask for', async () => {
-    const pulse = new Pulse();
+    const pulse = new CoalescedIntervals();
     const calls = { often: 0, likewise: 0, rarely: 0 };
     /** Turns of the event loop in which somebody was called. */
     let wakes = 0;
@@ -37,7 +37,7 @@ describe('intervals that share their wake-ups', () => {
   });
 
   it('come to round times of day, as those of other machines do', async () => {
-    const pulse = new Pulse();
+    const pulse = new CoalescedIntervals();
     const everyMs = 100;
     const besideMs: number[] = [];
     await systemClock.sleep((150 - (Date.now() % everyMs)) % everyMs);
@@ -52,7 +52,7 @@ describe('intervals that share their wake-ups', () => {
   });
 
   it('go on when one of them throws', async () => {
-    const pulse = new Pulse();
+    const pulse = new CoalescedIntervals();
     const thrown: unknown[] = [];
     const listeners = process.listeners('uncaughtException');
     process.removeAllListeners('uncaughtException');

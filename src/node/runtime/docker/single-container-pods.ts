@@ -7,18 +7,18 @@
  * that still wait for their network.
  */
 import { join } from 'node:path';
-import type { Clock } from '../../../../base/clock.js';
-import { errorText, type Logger } from '../../../../base/log.js';
-import { RuntimeError, type ContainerConfig, type Sandbox, type SandboxConfig, type Warn } from '../../runtime.js';
-import type { EngineContainers } from '../containers.js';
-import type { DockerImages } from '../images.js';
-import type { InspectionCache } from '../inspection-cache.js';
-import { containerName, LABEL } from '../labels.js';
-import type { InspectedContainer } from '../observation.js';
-import type { SandboxNetwork } from '../../sandbox-network.js';
-import { containerSpecification, type ContainerPlace, type ContainerSetting } from '../specification.js';
-import { LoneSandboxes, type LoneSandbox } from '../../lone-sandboxes.js';
-import { isWaiting, startCommand, startFailure, Starts, type Start } from './starts.js';
+import type { Clock } from '../../../base/clock.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import { RuntimeError, type ContainerConfig, type Sandbox, type SandboxConfig, type Warn } from '../runtime.js';
+import type { EngineContainers } from './containers.js';
+import type { DockerImages } from './images.js';
+import type { InspectionCache } from './inspection-cache.js';
+import { containerName, LABEL } from './labels.js';
+import type { InspectedContainer } from './observation.js';
+import type { SandboxNetwork } from '../sandbox-network.js';
+import { containerSpecification, type ContainerPlace, type ContainerSetting } from './specification.js';
+import { SingleContainerSandboxes, type LoneSandbox } from '../single-container-sandboxes.js';
+import { isWaiting, startCommand, startFailure, GatedStarts, type GatedStart } from './gated-starts.js';
 
 export interface LonePodsDeps {
   readonly containers: EngineContainers;
@@ -31,9 +31,9 @@ export interface LonePodsDeps {
   readonly log: Logger;
 }
 
-export class LonePods {
-  private readonly sandboxes: LoneSandboxes;
-  private readonly starts: Starts;
+export class SingleContainerPods {
+  private readonly sandboxes: SingleContainerSandboxes;
+  private readonly starts: GatedStarts;
   private usable = false;
   /** Where containers that were made here start, until they do. */
   private readonly made = new Map<string, string | undefined>();
@@ -46,8 +46,8 @@ export class LonePods {
     private readonly deps: LonePodsDeps,
     directory: string,
   ) {
-    this.sandboxes = new LoneSandboxes(join(directory, 'lone'));
-    this.starts = new Starts(join(directory, 'starts'), deps.clock);
+    this.sandboxes = new SingleContainerSandboxes(join(directory, 'lone'));
+    this.starts = new GatedStarts(join(directory, 'starts'), deps.clock);
   }
 
   /** With `possible` false, no more pods are begun so. */
@@ -255,7 +255,7 @@ export class LonePods {
   }
 
   /** Lets the program begin. */
-  private async release({ Id, State, Config }: InspectedContainer, start: Start): Promise<void> {
+  private async release({ Id, State, Config }: InspectedContainer, start: GatedStart): Promise<void> {
     await this.deps.started(Id);
     const problem = await start.go(State.Pid);
     if (problem === undefined) {

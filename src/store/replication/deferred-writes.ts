@@ -5,7 +5,7 @@ import type { ObjectRecord } from '../record.js';
 /** By key; undefined: to be removed. */
 export type ChangedRecords = Map<string, ObjectRecord | undefined>;
 
-export class LaterWrites {
+export class DeferredWrites {
   private changed: ChangedRecords = new Map();
   private writing: Promise<void> | undefined;
   private cancelTimer: (() => void) | undefined;
