@@ -130,7 +130,12 @@ export class WebhookStage {
     }
   }
 
-  private async attempt(store: ObjectStore, id: string, request: WriteRequest, remarks: WebhookWarnings): Promise<Attempt> {
+  private async attempt(
+    store: ObjectStore,
+    id: string,
+    request: WriteRequest,
+    remarks: WebhookWarnings,
+  ): Promise<Attempt> {
     const { verb, subresource, group, resource } = request;
     if (verb === 'create' && (subresource !== '' || (group === '' && resource === 'bindings'))) {
       return this.attemptBody(store, id, request, remarks);
@@ -233,7 +238,12 @@ export class WebhookStage {
   }
 
   /** Bindings, evictions and the like: the body itself is what webhooks are asked about. */
-  private async attemptBody(store: ObjectStore, id: string, request: WriteRequest, remarks: WebhookWarnings): Promise<Attempt> {
+  private async attemptBody(
+    store: ObjectStore,
+    id: string,
+    request: WriteRequest,
+    remarks: WebhookWarnings,
+  ): Promise<Attempt> {
     const info = this.infoOf(request);
     const kind = this.kindOf(request, info);
     const { configurations } = this.deps;

@@ -4,7 +4,7 @@
  * Not heard: its conditions become Unknown and nothing new is placed on it. Whether its machine is gone, or only its agent silent,
  * decides the rest. Gone: its pods become not ready at once, so that Services stop sending to them, and it gets the taint that
  * evicts them after their tolerationSeconds (`taint-eviction.ts`). Silent, or not ready by its own word: its pods go on as long as
- * they answer, and none is evicted before `patience.ts` says so. Back: the taints go when its kubelet has reported Ready; its
+ * they answer, and none is evicted before `eviction-limits.ts` says so. Back: the taints go when its kubelet has reported Ready; its
  * kubelet also reports its pods anew.
  *
  * Split: each component of a split cluster sees the machines of the others as gone and repairs with the nodes it has, down to

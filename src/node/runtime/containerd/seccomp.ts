@@ -87,13 +87,14 @@ swapoff swapon sysfs uselib userfaultfd ustat vm86 vm86old
 `;
 
 /** Without x32, which kernels of distributions leave off: each costs a container's start 10 ms of processor time. */
-const BY_ARCHITECTURE: Readonly<Record<string, { readonly architectures: readonly string[]; readonly names: string }>> = {
-  x64: { architectures: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86'], names: 'arch_prctl modify_ldt' },
-  arm64: {
-    architectures: ['SCMP_ARCH_ARM', 'SCMP_ARCH_AARCH64'],
-    names: 'arm_fadvise64_64 arm_sync_file_range sync_file_range2 breakpoint cacheflush set_tls',
-  },
-};
+const BY_ARCHITECTURE: Readonly<Record<string, { readonly architectures: readonly string[]; readonly names: string }>> =
+  {
+    x64: { architectures: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86'], names: 'arch_prctl modify_ldt' },
+    arm64: {
+      architectures: ['SCMP_ARCH_ARM', 'SCMP_ARCH_AARCH64'],
+      names: 'arm_fadvise64_64 arm_sync_file_range sync_file_range2 breakpoint cacheflush set_tls',
+    },
+  };
 
 /** Kinds of programs whose behaviour personality(2) may ask for, and asking which it is. */
 const PERSONALITIES = [0x0, 0x8, 0x20000, 0x20008, 0xffffffff];

@@ -123,7 +123,10 @@ export class DockerRuntime implements Runtime {
     this.resolvConfs = new ResolvConfFiles(options.stateDirectory);
     const { containers, inspections, images, network } = this;
     const started = (id: string) => this.killAsGroup(id);
-    this.lone = new SingleContainerPods({ ...deps, containers, inspections, images, network, started }, options.stateDirectory);
+    this.lone = new SingleContainerPods(
+      { ...deps, containers, inspections, images, network, started },
+      options.stateDirectory,
+    );
   }
 
   async version(): Promise<string> {

@@ -16,7 +16,7 @@ export const LABEL = {
   image: 'skein.dev/image',
   sharePid: 'skein.dev/share-process-namespace',
   resolvConf: 'skein.dev/resolv-conf',
-  /** Directory of what the container starts by, see lone/starts.ts. */
+  /** Directory of what the container starts by, see gated-starts.ts. */
   start: 'skein.dev/start',
   annotations: 'skein.dev/annotations',
 } as const;

@@ -25,7 +25,7 @@ export interface SandboxJoin {
   readonly resolvConfPath: string | undefined;
 }
 
-/** What a container needs that holds its pod's namespaces itself, see lone/lone-pods.ts. */
+/** What a container needs that holds its pod's namespaces itself, see single-container-pods.ts. */
 export interface OwnNamespaces {
   readonly hostname: string;
   readonly hostNetwork: boolean;
