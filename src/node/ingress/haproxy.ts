@@ -113,6 +113,8 @@ export class Haproxy {
     const args = ['-W', '-D', '-f', this.path('haproxy.cfg'), '-p', 'run/pid', '-S', 'unix@run/master.sock,mode,600'];
     // The kernel lets only processes of one user share a port, so the root process of an earlier release must stop listening first.
     await this.legacy?.stop();
+    // Copied first: a process that starts after the timeout holds these ports too, and they must not look like another program's.
+    await copyFile(this.path('haproxy.cfg'), this.path(SERVING));
     const started = await this.run(args, true);
     if (started.code !== 0) throw new HaproxyError(`HAProxy did not start: ${alertsOf(started)[0] ?? started.stderr}`);
     // The pid file appears a moment later. Until then its ports would look like another program's.
