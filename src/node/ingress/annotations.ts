@@ -190,8 +190,9 @@ const APPLY: Readonly<Record<string, Apply>> = {
   'cors-max-age': () => undefined,
   'upstream-vhost': (options, value) => void (options.host = value),
   'x-forwarded-prefix': (options, value) => void (options.requestHeaders = [['X-Forwarded-Prefix', value]]),
+  // `upstream-hash-by` takes precedence, whichever is read first.
   'load-balance': (options, value) => {
-    if (value === 'round_robin' || value === 'ewma') options.balance = value === 'ewma' ? 'leastconn' : 'roundrobin';
+    if (value === 'round_robin' || value === 'ewma') options.balance ??= value === 'ewma' ? 'leastconn' : 'roundrobin';
     else return 'must be "round_robin" or "ewma"';
     return undefined;
   },

@@ -157,11 +157,12 @@ class IngressReader {
     if (!rules) return;
     for (const route of this.routes()) {
       if (route.options.closed) continue;
-      const primary = routes.get(placeOf(route));
+      // A canary inherits `use-regex` and `rewrite-target`, so its path may be a pattern only in the main Ingress.
+      const primary = routes.get(placeOf(route)) ?? routes.get(placeOf({ ...route, match: 'regex' }));
       const place = `${route.host}${route.path}`;
       if (!primary) this.problem('CanaryWithoutMain', `no other Ingress in this namespace has ${place}`);
       else if (!primary.canary)
-        routes.set(placeOf(route), { ...primary, canary: { ...rules, targets: route.targets } });
+        routes.set(placeOf(primary), { ...primary, canary: { ...rules, targets: route.targets } });
       else if (primary.canary.origin !== this.origin) this.problem('RouteNotUsed', `${place} already has a canary`);
     }
   }
@@ -210,7 +211,7 @@ class IngressReader {
     const path = given || '/';
     const target = this.targetOf(backend);
     if (!target) return undefined;
-    const { rewrite } = common;
+    const { rewrite, ...unchanged } = common;
     const regex = REGEX_MARKS.test(path) && (this.has('use-regex') || rewrite !== undefined);
     const problem = pathProblem(path, regex);
     if (problem !== undefined) {
@@ -218,6 +219,8 @@ class IngressReader {
       return undefined;
     }
     const match: Route['match'] = regex ? 'regex' : pathType === 'Exact' ? 'exact' : 'prefix';
+    // As in ingress-nginx: the path `/` with the target `/` would otherwise turn every request into one for `/`.
+    if (rewrite?.target === path) return { path, match, targets: [target], options: unchanged };
     const options = rewrite
       ? { ...common, rewrite: { ...rewrite, pattern: regex ? path : escapeRegex(path) } }
       : common;
