@@ -49,6 +49,7 @@ const TUNNEL_TIMEOUT_MS = 3_600_000;
 export function backendRules(options: RouteOptions, context: BackendContext): Fragment[] {
   if (options.closed) return [conf`http-request deny status 503`];
   return [
+    ...(options.refusesAcme ? [conf`http-request deny status 404 if { path_beg /.well-known/acme-challenge/ }`] : []),
     ...accessRules(options, context),
     ...(options.maxBodyBytes === undefined ? [] : bodyLimitRules(options.maxBodyBytes, context)),
     ...(options.failing === undefined ? [] : [failureRule(options.failing)]),

@@ -109,9 +109,18 @@ function allowedRoutes(routes: readonly Route[], owners: Owners, problems: Probl
       }
       return conflict === undefined;
     });
-    if (ports.length > 0) allowed.set(route, ports.length === route.ports.length ? route : { ...route, ports });
+    if (ports.length === 0) continue;
+    allowed.set(route, withoutForeignAcme(ports.length === route.ports.length ? route : { ...route, ports }, owners));
   }
   return routes.flatMap((route) => allowed.get(route) ?? []);
+}
+
+/** A path such as `/.well-known` or `/(.*)` covers ACME challenges, and whoever answers them can get a certificate for the host. */
+function withoutForeignAcme(route: Route, owners: Owners): Route {
+  const { origin, host, at, ports, options } = route;
+  const covers = host !== '*' && ACME_PATH.startsWith(scopeOf(route));
+  const refusesAcme = covers && ports.some((port) => owners.isForeign({ origin, host, at, port }));
+  return refusesAcme ? { ...route, options: { ...options, refusesAcme } } : route;
 }
 
 function conflictOf(route: Route, claim: Claim, owners: Owners, paths: SitePaths): string | undefined {

@@ -131,7 +131,7 @@ export class Matcher {
           .filter((site) => this.sites.get(site) === true && site.includes(':*.'))
           .map((site) => ({ key: anyDepth(site), value: mapWord(site) })),
       },
-      rules: { ...groups.rules, regex: [...this.guards, ...groups.rules.regex] },
+      rules: { ...groups.rules, exact: [...groups.rules.exact, ...this.guards] },
       addresses: [...this.addresses].toSorted().map(ip),
     };
   }
@@ -149,13 +149,15 @@ function keyOf(site: string, path: string, { match, strict = false }: Route, ste
 
 /**
  * A pattern that runs out of steps does not match, so a crafted path could slip past a protected route to an open one. That is the case
- * when neither the pattern nor its negation matches.
+ * when neither the pattern nor its negation matches. The guard runs before the patterns are tried, and spares a request that an exact path
+ * has taken, which may be another namespace's.
  */
 function stepLimitGuard(site: string, { path, strict = false, origin }: Route, steps: number): Line {
   const end = strict ? '$' : '';
   const fails = (before: string, after: string) =>
     conf`!{ var(txn.path) -m reg -- ${quoted(confinedRegex(path, { before, after, ignoreCase: !strict, steps }))} }`;
-  const applies = conf`{ var(txn.site) -m str -- ${quoted(site)} } { var(txn.path) -m found }`;
+  const unrouted = conf`!{ var(txn.route) -m reg ^[^${GROUP}] }`;
+  const applies = conf`{ var(txn.site) -m str -- ${quoted(site)} } { var(txn.path) -m found } ${unrouted}`;
   return {
     content: conf`  http-request deny status 400 if ${applies} ${fails('', end)} ${fails('(?!', `${end})`)}`,
     owner: origin.owner,

@@ -46,6 +46,8 @@ export interface RouteOptions {
   readonly forwardAuth?: ForwardAuth;
   /** Every request gets 503, because an access control that the route asks for cannot be applied. */
   readonly closed?: boolean;
+  /** ACME challenges get 404, because the host belongs to another namespace. */
+  readonly refusesAcme?: boolean;
   readonly maxBodyBytes?: number;
   readonly connectTimeoutMs?: number;
   readonly readTimeoutMs?: number;

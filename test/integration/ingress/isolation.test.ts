@@ -34,7 +34,9 @@ describe('Ingresses of several namespaces', function () {
     await bench.ingress('api', { host: 'api.com', service: 'a', path: '/v1' });
     await bench.ingress('private', { host: '*.private.com', service: 'a' }, { 'shared-with': 'friends' });
     await bench.ingress('backend', { host: 'split.com', service: 'a', path: '/api(/|$)(.*)' }, regex);
+    await bench.ingress('page', { host: 'exact.com', service: 'a', path: `/${'a'.repeat(28)}`, pathType: 'Exact' });
 
+    await newer('costly', 'exact.com', { ...regex, 'denylist-source-range': '192.0.2.1' }, { path: '/(a|aa)+(b|c)' });
     await newer('frontend', 'split.com', regex, { path: '/(.*)' });
     await newer('padded', 'split.com', regex, { path: '/(.*)(longer)?(still)?' });
     await newer('canary', host, { canary: 'true', 'canary-weight': '100' });
@@ -46,6 +48,7 @@ describe('Ingresses of several namespaces', function () {
     await newer('everything', host, regex, { path: '/.+' });
     await newer('pattern', host, regex, { path: '/forum(/|$)(.*)' });
     await newer('challenge', host, {}, { path: '/.well-known/acme-challenge' });
+    await newer('well-known', 'api.com', {}, { path: '/.well-known' });
     await newer('alternative', 'own.com', regex, { path: '/api|/' });
     await newer('suffix', 'shop.example', regex, { path: '.*' });
     await newer('alias', 'alias.com', { 'server-alias': 'api.com' });
@@ -132,6 +135,14 @@ describe('Ingresses of several namespaces', function () {
     await reported(/^padded RouteNotUsed: .* an older object in another namespace/m);
   });
 
+  it("cannot answer ACME challenges for another namespace's host through a shorter path", async () => {
+    for (const host of ['split.com', 'api.com']) {
+      assert.equal(await bench.podOf('/.well-known/security.txt', host), 'b1', host);
+      assert.equal((await bench.ask('/.well-known/acme-challenge/x', host)).status, 404, host);
+    }
+    assert.equal(await bench.podOf('/.well-known/acme-challenge/x', 'alias.com'), 'b1');
+  });
+
   it('cannot add lines to the configuration', async () => {
     assert.equal(await bench.podOf('/', 'cors.com'), 'b1');
     await reported(/^cors AnnotationNotUsed: enable-cors needs cors-allow-headers/m);
@@ -153,6 +164,11 @@ describe('Ingresses of several namespaces', function () {
     const paths = ['/open', '/aaa!', `/${'a'.repeat(28)}!`];
     const statuses = await Promise.all(paths.map(async (path) => (await bench.ask(path, 'guarded.com')).status));
     assert.deepEqual(statuses, [200, 403, 400]);
+  });
+
+  it("keep an exact path that exhausts the steps of a newer namespace's protected pattern", async () => {
+    assert.equal(await bench.podOf(`/${'a'.repeat(28)}`, 'exact.com'), 'a1');
+    assert.equal((await bench.ask(`/${'a'.repeat(29)}`, 'exact.com')).status, 400);
   });
 
   it("cannot send auth-url to the machine's loopback address", async () => {
