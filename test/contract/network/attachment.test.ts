@@ -188,7 +188,7 @@ describe('a pod on the bridge', function () {
     });
 
     it('does not take a container without a process for the machine', async () => {
-      await assert.rejects(relay.send(0, [showLink('lo')]), /there is no process/);
+      await assert.rejects(relay.send(0, [showLink('lo')]), /no process is given/);
     });
 
     it('refuses what is too much for it, and goes on', async () => {

@@ -119,7 +119,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     execFileSync('mount', ['-o', 'remount,rw', pool.mount]);
     assert.deepEqual(await conditions(), []);
     assert.deepEqual(said(), [
-      '1 VolumeReadOnly: the volume can only be read: see what the kernel says of its disk on node a',
+      '1 VolumeReadOnly: the volume is read-only: check the kernel log for disk errors on node a',
     ]);
   });
 

@@ -9,7 +9,7 @@ import { killSession } from '../kill-session.js';
 import { RuntimeError, type ExecOptions, type TakeOutput } from '../runtime.js';
 import { jsonAny, METHODS, type Any } from './api.js';
 import { unlessGone, type ContainerdClient } from './client.js';
-import { isRunning, type TrackedContainer } from './containers.js';
+import { mayWriteLog, type TrackedContainer } from './containers.js';
 import { FifoReader, makeFifos, openFifoWriter } from './fifos.js';
 import { followOutput } from './logs.js';
 
@@ -98,12 +98,15 @@ export class Commands {
     const { id: containerId, facts } = known;
     const folder = this.folderOf(containerId);
     if (options.tty && options.resize) void this.resize(options.resize, { containerId });
-    if (stdin && facts.container?.stdin) {
+    // Only once the output is followed: the reply to the first line may come at once.
+    const passInput = () => {
+      if (!stdin || !facts.container?.stdin) return;
       const fed = this.feed(join(folder, 'stdin'), stdin, signal, undefined);
       // The first who is attached is then the last who says anything.
       if (facts.container.stdinOnce) void fed.then(() => this.closeInput({ containerId }));
-    }
-    for await (const { stream, data } of followOutput(this.clock, folder, () => isRunning(known), signal)) {
+    };
+    const output = followOutput(this.clock, folder, () => mayWriteLog(known), signal, passInput);
+    for await (const { stream, data } of output) {
       await (stream === 'stderr' ? options.onStderr(data) : options.onStdout(data));
     }
   }

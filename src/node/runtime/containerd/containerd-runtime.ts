@@ -34,7 +34,7 @@ import type {
 import { METHODS, timestampMs, type Timestamp } from './api.js';
 import { ContainerdClient, unlessGone } from './client.js';
 import { Commands } from './commands.js';
-import { Containers, hasEnded, isRunning, type TrackedContainer } from './containers.js';
+import { Containers, hasEnded, isRunning, mayWriteLog, type TrackedContainer } from './containers.js';
 import { followEvents, type EventListener } from './events.js';
 import { readHost } from './host.js';
 import { ContainerdImages } from './images.js';
@@ -272,7 +272,7 @@ export class ContainerdRuntime implements Runtime {
 
   async *logs(id: string, options: LogOptions): AsyncGenerator<LogChunk> {
     const known = this.need(id);
-    yield* readLog(this.deps.clock, this.containers.records.folderOf(id), () => !hasEnded(known), options);
+    yield* readLog(this.deps.clock, this.containers.records.folderOf(id), () => mayWriteLog(known), options);
   }
 
   logFile(id: string): Promise<string | undefined> {

@@ -81,6 +81,13 @@ export const extensionsOf = (facts: ContainerMetadata): Readonly<Record<string, 
 
 export const isRunning = ({ pid, course }: TrackedContainer): boolean =>
   pid > 0 && course.startedAtMs !== undefined && course.finishedAtMs === undefined;
+/** Whether more may be written to its log. After the exit, the log writer has written everything only once the task is released. */
+export async function mayWriteLog(known: TrackedContainer): Promise<boolean> {
+  if (!hasEnded(known)) return true;
+  // Whoever began the release reports its failure.
+  await known.ending?.catch(() => undefined);
+  return false;
+}
 export const hasEnded = ({ course }: TrackedContainer): boolean =>
   course.finishedAtMs !== undefined || course.failure !== undefined;
 

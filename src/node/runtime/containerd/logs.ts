@@ -84,7 +84,7 @@ const parse = (lines: readonly string[]): LogLine[] => lines.flatMap((line) => f
 export async function* readLog(
   clock: Clock,
   folder: string,
-  runs: () => boolean,
+  runs: () => boolean | Promise<boolean>,
   options: LogOptions,
 ): AsyncGenerator<LogChunk> {
   const { follow, signal, sinceMs = 0, tailLines, timestamps } = options;
@@ -103,7 +103,7 @@ export async function* readLog(
     for await (const parts of tailLines === undefined ? present() : tailOf(present, tailLines)) yield* give(parts);
     while (changes && !signal.aborted) {
       // Asked before reading: what was written until the end is then read.
-      const goesOn = runs();
+      const goesOn = await runs();
       const parts = parse(await file.read());
       yield* give(parts);
       if (parts.length > 0) continue;
@@ -165,19 +165,21 @@ async function* tailOf(read: () => AsyncIterable<LogLine[]>, count: number): Asy
 const lastLines = (parts: readonly LogLine[], count: number): LogLine[] =>
   count === 0 ? [] : linesOf(parts).slice(-count).flat();
 
-/** What is written from now on, until the signal aborts or the container ends. */
+/** What is written from now on, until the signal aborts or the container ends. Nothing written after `onOpen` is missed. */
 export async function* followOutput(
   clock: Clock,
   folder: string,
-  runs: () => boolean,
+  runs: () => boolean | Promise<boolean>,
   signal: AbortSignal,
+  onOpen: () => void,
 ): AsyncGenerator<LogChunk> {
   const file = new RotatedFile(`${folder}/log`);
   const changes = new Changes(clock, folder);
   try {
     await file.open('end');
+    onOpen();
     while (!signal.aborted) {
-      const goesOn = runs();
+      const goesOn = await runs();
       const parts = parse(await file.read());
       for (const part of parts) yield chunkOf(part, false, false);
       if (parts.length > 0) continue;
