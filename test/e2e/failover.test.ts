@@ -180,7 +180,7 @@ describe('a cluster of three loses peers', function () {
     ] as const) {
       await eventually(`the ${side} side warns`, 10_000, async () => {
         const { warning } = await sides[side].send('POST', `${path}?dryRun=All`, { metadata: { name: 'warned' } });
-        return warning.includes('out of reach') && missing.every((name) => warning.includes(name));
+        return warning.includes('unreachable') && missing.every((name) => warning.includes(name));
       });
     }
     await eventually('the node on its own says so', 10_000, async () => {
