@@ -13,12 +13,7 @@ const ARCHITECTURES = new Map([
 ]);
 
 function read(path: string): Buffer {
-  return readFileSync(
-    new URL(
-      path,
-      FOLDERS.find((folder) => existsSync(folder)),
-    ),
-  );
+  return readFileSync(new URL(path, FOLDERS.find((folder) => existsSync(folder)) ?? FOLDERS[0]));
 }
 
 /** The executable for an architecture; undefined for an architecture that skein is not built for. */

@@ -26,9 +26,12 @@ const CHANGES: Readonly<Record<string, readonly (readonly [from: string, to: str
 /** Makes it in a folder of its own, which the caller removes. */
 export async function makeNextBuild(): Promise<{ readonly folder: string; readonly main: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'skein-next-'));
-  await cp(join(ROOT, 'dist'), join(folder, 'dist'), { recursive: true });
+  await cp(join(ROOT, 'dist'), join(folder, 'dist'), {
+    recursive: true,
+    filter: (path) => path !== join(ROOT, 'dist/release'),
+  });
   await cp(join(ROOT, 'package.json'), join(folder, 'package.json'));
-  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  for (const name of ['node_modules', 'native']) await symlink(join(ROOT, name), join(folder, name));
   for (const [file, changes] of Object.entries(CHANGES)) {
     const path = join(folder, 'dist', file);
     let text = await readFile(path, 'utf8');
