@@ -30,7 +30,7 @@ class Times {
 
   toString(): string {
     const last = (values: readonly number[]) => values.at(-1)?.toFixed(2);
-    return `one ${last(this.one)} s, ${REPLICAS} up ${last(this.up)} s (${last(this.work)} s of processor), down ${last(this.down)} s`;
+    return `one ${last(this.one)} s, ${REPLICAS} up ${last(this.up)} s (${last(this.work)} s of CPU), down ${last(this.down)} s`;
   }
 }
 

@@ -31,6 +31,8 @@ const TERMINATE_MS = 10_000;
 const UNEXPLAINED = { restarts: 5, windowMs: 10 * 60_000 } as const;
 /** As much as the main thread has, so that the depth at which recursion fails does not depend on the thread. */
 const STACK_MB = 1.2;
+/** With V8's default a busy agent takes up to 100 MiB more, and writes are no faster. */
+const YOUNG_GENERATION_MB = 24;
 
 interface Tools {
   readonly clock: Clock;
@@ -98,7 +100,7 @@ class WatchedThread {
     const worker = new Worker(new URL('./agent-thread.js', import.meta.url), {
       name: 'agent',
       workerData,
-      resourceLimits: { stackSizeMb: STACK_MB },
+      resourceLimits: { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
     const stop = () => worker.postMessage(STOP);
     const exited = deferred();
