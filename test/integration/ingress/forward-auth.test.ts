@@ -125,7 +125,9 @@ describe('Ingresses with an authenticator', function () {
   it('closes what it cannot guard, also where another Ingress has a shorter path', async () => {
     assert.equal(await statusOf('/elsewhere'), 200);
     assert.equal(await statusOf('/snippet', ann), 503);
-    assert.match(bench.events.join('\n'), /^snippet AnnotationNotUsed: auth-snippet is not supported/m);
+    await eventually(() =>
+      assert.match(bench.events.join('\n'), /^snippet AnnotationNotUsed: auth-snippet is not supported/m),
+    );
     assert.equal(await statusOf('/loop', ann), 503);
   });
 
