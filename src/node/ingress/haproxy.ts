@@ -127,7 +127,17 @@ export class Haproxy {
   private async reload(master: number): Promise<void> {
     const before = await this.current.worker();
     await this.deps.command.run('kill', ['-USR2', String(master)]);
-    await this.waitFor('reload', async () => ![undefined, before].includes(await this.current.worker()));
+    await this.waitFor(
+      'reload',
+      async () => ![undefined, before].includes(await this.current.worker()) && !(await this.isAccepting(before)),
+    );
+  }
+
+  /** Until an old worker has handled its signal, it shares the runtime API's socket and would swallow updates. */
+  private async isAccepting(worker: string | undefined): Promise<boolean> {
+    if (worker === undefined) return false;
+    const info = await this.sendToMaster(conf`@!${Number(worker)} show info`).catch(() => '');
+    return info.includes('Stopping: 0');
   }
 
   private async stopLegacy(): Promise<void> {

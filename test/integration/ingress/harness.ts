@@ -71,6 +71,7 @@ export class ProxyBench {
   readonly warnings: string[] = [];
   private readonly pods = new Map<string, Server>();
   private proxy: IngressProxy | undefined;
+  private markers = 0;
 
   private constructor(
     readonly directory: string,
@@ -128,6 +129,18 @@ export class ProxyBench {
   /** Sends a command to the runtime API of the current worker, or of the master. */
   runtime(command: Fragment, socket: 'admin' | 'master' = 'admin'): Promise<string> {
     return socketSender(systemClock, join(this.directory, `proxy/run/${socket}.sock`))(command);
+  }
+
+  /**
+   * Returns when every change made so far is applied in full. A new worker answers requests before the proxy has finished its reload,
+   * but the proxy applies one table at a time: a later change shows only after that.
+   */
+  async settled(): Promise<void> {
+    for (let round = 0; round < 2; round++) {
+      const name = `marker-${++this.markers}`;
+      await this.ingress(name, { host: `${name}.test`, service: 'a' });
+      await eventually(async () => assert.equal((await this.ask('/', `${name}.test`)).status, 200));
+    }
   }
 
   /** Changes with every reload. */

@@ -8,6 +8,7 @@ import type { Secret } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { HTTPIngressPath, Ingress, IngressClass, IngressSpec } from '../../../src/api/types/networking-v1.js';
 import { base64, eventually, freePort, ProxyBench } from './harness.js';
+import { conf } from '../../../src/node/ingress/emitter.js';
 
 describe('Ingresses by HAProxy', function () {
   this.timeout(60_000);
@@ -132,10 +133,14 @@ describe('Ingresses by HAProxy', function () {
     const endpoints = [{ addresses: ['127.0.0.1'], conditions: { ready: true } }];
     await bench.client.update<EndpointSlice>(ENDPOINTSLICES, { ...slice, ports, endpoints });
     await ingress('half', 'half.com', [to('half')]);
-    await eventually(async () => assert.equal(await podOf('/', 'half.com'), 'a1'));
-    const began = performance.now();
+    await bench.settled();
     for (let i = 0; i < 8; i++) assert.equal(await podOf('/', 'half.com'), 'a1');
-    assert.ok(performance.now() - began < 900);
+    // HAProxy waits a second before it tries the same server again (wretr), and not before it tries another (wredis).
+    const [columns = [], ...rows] = (await bench.runtime(conf`show stat`)).split('\n').map((line) => line.split(','));
+    const total = (name: string) =>
+      rows.filter((row) => row[1] === 'BACKEND').reduce((sum, row) => sum + Number(row[columns.indexOf(name)]), 0);
+    assert.equal(total('wretr'), 0);
+    assert.ok(total('wredis') > 0);
   });
 
   it('has the priority of the agent in its own session too', async function () {
@@ -143,6 +148,7 @@ describe('Ingresses by HAProxy', function () {
       / nice (-?\d+)/.exec(await readFile(`/proc/${pid}/autogroup`, 'utf8').catch(() => ''))?.[1];
     const own = await priorityOf('self');
     if (own === undefined || process.getuid?.() !== 0) return this.skip();
+    await bench.settled();
     const pid = Number.parseInt(await readFile(join(bench.directory, 'proxy/run/pid'), 'utf8'), 10);
     await writeFile(`/proc/${pid}/autogroup`, String(Number(own) + 1));
     await ingress('any', 'any.com', [to('a', '/new')], { 'ingress.skein.dev/app-root': '/new' });
@@ -151,7 +157,7 @@ describe('Ingresses by HAProxy', function () {
   });
 
   it('follows the pods without a new process and without a failed request', async () => {
-    await eventually(async () => assert.equal(await podOf('/new', 'any.com'), 'a1'));
+    await bench.settled();
     const before = await bench.worker();
     const seen = new Set<unknown>();
     let stop = false;

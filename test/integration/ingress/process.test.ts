@@ -102,6 +102,7 @@ describe('the HAProxy process', function () {
     await bench.ingress('first', { host: 'first.com', service: 'a' });
     await bench.ingress('unused', { host: 'unused.com', service: 'b' });
     await eventually(async () => assert.equal(await bench.podOf('/', 'unused.com'), 'b1'));
+    await bench.settled();
     const worker = await bench.worker();
 
     await bench.client.delete(INGRESSES, 'ns', 'unused');
