@@ -28,7 +28,8 @@ export interface NodeDeps {
   readonly tracer?: Tracer;
 }
 
-export interface NodeKubeletDeps extends NodeDeps, Pick<KubeletDeps, 'claims' | 'endpointDrain' | 'files' | 'refusal'> {
+export interface NodeKubeletDeps
+  extends NodeDeps, Pick<KubeletDeps, 'claims' | 'devices' | 'endpointDrain' | 'files' | 'refusal'> {
   readonly runtime: Runtime;
   readonly machine: MachineFacts;
   /** All nodes; started by the caller. */

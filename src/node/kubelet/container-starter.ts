@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { SECRETS } from '../../api/resource.js';
 import type { EphemeralContainer, Pod, Secret } from '../../api/types/core-v1.js';
+import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { ImageManager } from '../images/image-manager.js';
 import type { Image, Runtime, Sandbox } from '../runtime/runtime.js';
@@ -17,6 +18,7 @@ import { ContainerConfigError } from './environment.js';
 import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { sysctlName, type NodeSecurity } from './node-security.js';
+import { DeviceError, HANDLER_NOTE, handlerOf, type PodDevices } from './pod-devices.js';
 import { identityOf, instancesOf, newestSandbox, podContainers } from './pod-model.js';
 import {
   dnsOf,
@@ -58,6 +60,8 @@ export interface StarterDeps {
   readonly log: Logger;
   readonly volumes: PodFiles;
   readonly objects: ObjectSource;
+  readonly client: Pick<Client, 'get'>;
+  readonly devices?: PodDevices | undefined;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly node: NodeContext;
   readonly slots: Pick<SyncSlots, 'waitFor'>;
@@ -112,7 +116,9 @@ export class ContainerStarter {
       this.deps.event(pod, 'Warning', 'FailedMount', error instanceof Error ? error.message : String(error));
       return undefined;
     }
+    if (!(await this.prepareDevices(state))) return undefined;
     try {
+      const handler = await handlerOf(this.deps.client, pod);
       const sandbox = await runtime.runSandbox({
         ...identityOf(pod),
         attempt,
@@ -123,12 +129,13 @@ export class ContainerStarter {
         shareProcessNamespace: pod.spec?.shareProcessNamespace ?? false,
         privileged: podContainers(pod).some(({ spec }) => spec.securityContext?.privileged === true),
         seLinux: pod.spec?.securityContext?.seLinuxOptions,
-        lone: isLone(pod),
+        lone: handler === undefined && isLone(pod),
+        handler,
         sysctls: Object.fromEntries(
           (pod.spec?.securityContext?.sysctls ?? []).map(({ name, value }) => [sysctlName(name), value]),
         ),
         dns: dnsOf(pod, node.clusterDns, node.hostDns),
-        annotations: {},
+        annotations: handler === undefined ? {} : { [HANDLER_NOTE]: handler },
       });
       this.worked(state, '');
       const ignored = nameSettingsProblem(pod);
@@ -174,6 +181,19 @@ export class ContainerStarter {
   /** The volumes again: what came from API objects may have changed. Failures are tried again with the next refresh. */
   async refresh(state: PodState): Promise<ReadonlyMap<string, MountedVolume>> {
     return this.deps.slots.waitFor(this.deps.volumes.mount(state.pod, this.facts(state)));
+  }
+
+  private async prepareDevices(state: PodState): Promise<boolean> {
+    const { devices, slots } = this.deps;
+    try {
+      if (devices) await slots.waitFor(devices.prepare(state.pod));
+      return true;
+    } catch (error) {
+      if (!(error instanceof DeviceError)) throw error;
+      this.failed(state, '', error.reason, error.message);
+      this.deps.event(state.pod, 'Warning', error.reason, error.message);
+      return false;
+    }
   }
 
   private async volumesOf(state: PodState): Promise<ReadonlyMap<string, MountedVolume>> {
@@ -245,9 +265,11 @@ export class ContainerStarter {
         seccompDirectories: this.deps.node.seccompDirectories ?? [],
       })),
       processesOf,
+      handler: state.observed.sandboxes.find(({ id }) => id === start.sandboxId)?.annotations[HANDLER_NOTE],
     };
     const warn = (message: string) => this.deps.event(pod, 'Warning', 'RuntimeWarning', message, config.name);
-    return this.deps.runtime.createContainer(config, warn);
+    const { runtime, devices, slots } = this.deps;
+    return runtime.createContainer(devices ? await slots.waitFor(devices.configure(pod, config)) : config, warn);
   }
 
   /** The container that an ephemeral one was added to look at (`kubectl debug --target`). */

@@ -37,6 +37,7 @@ import type { EndpointDrain } from './endpoint-drain.js';
 import { execAnswer, runCommand } from './hooks.js';
 import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
+import type { PodDevices } from './pod-devices.js';
 import type { Verdict } from './plan.js';
 import { admitSecurity, PLAIN_NODE } from './node-security.js';
 import { newPodState, PodWorker } from './pod-worker.js';
@@ -70,6 +71,8 @@ export interface KubeletDeps {
   readonly isCurrent?: () => boolean;
   /** Makes what is behind claims usable for pods; without it, pods with claims wait. */
   readonly claims?: ClaimMounter;
+  /** Without it, pods get no devices. */
+  readonly devices?: PodDevices;
   /** Lets pods go on until Services send their requests elsewhere. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
   /** Where pods' files are kept; on this machine's disk unless told. */
@@ -161,6 +164,7 @@ export class Kubelet implements Service {
         prober: this.prober,
         volumes: this.volumes,
         objects,
+        devices: deps.devices,
         event,
         node: options.context,
         slots: this.slots,
@@ -189,6 +193,7 @@ export class Kubelet implements Service {
   async start(): Promise<void> {
     if (!this.knowsPods) await this.knownPods.start();
     this.cancels.push(this.deps.runtime.onEvent(({ podUid }) => this.states.has(podUid) && this.queue.add(podUid)));
+    if (this.deps.devices) this.cancels.push(this.deps.devices.onChange((uid) => this.queue.add(uid)));
     this.loops = Array.from({ length: QUEUE_WORKERS }, () => this.work());
     void this.pods.synced.then(() => this.sweepAndLog());
     this.cancels.push(this.deps.clock.interval(this.options.sweepMs ?? 60_000, () => void this.sweepAndLog()));
@@ -424,7 +429,8 @@ export class Kubelet implements Service {
       const grace = Number(annotations[NOTE.graceSeconds] ?? 30);
       known.set(pod.uid, orphan(pod.uid, pod.namespace, pod.name, Number.isFinite(grace) ? grace : 30));
     }
-    for (const uid of await this.volumes.known()) if (!known.has(uid)) known.set(uid, orphan(uid, '', '', 0));
+    const holders = [...(await this.volumes.known()), ...(this.deps.devices?.holders() ?? [])];
+    for (const uid of holders) if (!known.has(uid)) known.set(uid, orphan(uid, '', '', 0));
     for (const [uid, pod] of known) {
       if (this.states.has(uid)) continue;
       this.states.set(uid, newPodState(pod, true));

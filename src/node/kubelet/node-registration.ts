@@ -13,6 +13,7 @@ import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/
 import type { Client } from '../../client/client.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { ensureNodeLease } from './node-lease.js';
+import type { PodDevices } from './pod-devices.js';
 import type { MachineFacts } from '../../host/machine-facts.js';
 
 export interface NodeRegistrationOptions {
@@ -40,6 +41,7 @@ interface Deps {
   readonly client: Client;
   readonly runtime: Pick<Runtime, 'name' | 'version' | 'listImages'>;
   readonly machine: MachineFacts;
+  readonly devices?: Pick<PodDevices, 'counts'>;
   readonly clock: Clock;
   readonly log: Logger;
   /** Undefined while the pod network works, else why it does not. */
@@ -221,19 +223,21 @@ export class NodeRegistration implements Service {
     const whole = capacity(cpus * 1000, memoryBytes, ephemeralStorageBytes);
     // Extended resources are others' to announce; all of them is for pods.
     const extended = Object.entries(present.status?.capacity ?? {}).filter(([name]) => !Object.hasOwn(whole, name));
+    const devices = (part: 'capacity' | 'allocatable') =>
+      Array.from(this.deps.devices?.counts() ?? [], ([name, count]) => [name, canonicalQuantity(count[part])] as const);
     return {
       addresses: [
         ...addresses.map((address) => ({ type: 'InternalIP', address })),
         { type: 'Hostname', address: nodeName },
       ],
-      capacity: { ...whole, ...Object.fromEntries(extended) },
+      capacity: { ...whole, ...Object.fromEntries([...extended, ...devices('capacity')]) },
       allocatable: {
         ...capacity(
           cpus * 1000 - (reserved.cpuMilli ?? 0),
           memoryBytes - (reserved.memoryBytes ?? 0),
           ephemeralStorageBytes - (reserved.storageBytes ?? 0),
         ),
-        ...Object.fromEntries(extended),
+        ...Object.fromEntries([...extended, ...devices('allocatable')]),
       },
       conditions: await this.conditions(present, problem),
       daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } },

@@ -95,7 +95,7 @@ export class PodWorker {
         runtimeName: this.deps.runtime.name,
         finished: plan.finished,
       });
-      this.statuses.report(state, status);
+      this.statuses.report(state, this.deps.devices?.withHealth(pod, status) ?? status);
       if (changesPlan(pod, status)) this.deps.again(state.uid);
     }
     for (const action of plan.actions) await this.act(state, action);
@@ -249,10 +249,12 @@ export class PodWorker {
       }
       case 'free':
         await this.deps.volumes.free(state.uid);
+        await this.deps.devices?.release(state.uid);
         state.freed = true;
         return undefined;
       case 'clean':
-        return this.deps.volumes.clean(state.uid);
+        await this.deps.volumes.clean(state.uid);
+        return this.deps.devices?.release(state.uid);
       case 'release':
         return this.release(state);
     }

@@ -7,6 +7,7 @@
  * labels and annotations, so a restarted agent adopts what it finds.
  */
 import type { Duplex, Readable } from 'node:stream';
+import type { DeviceGrants } from './device-grants.js';
 
 /** Identity of a pod on this node; stored as labels on all of its containers. */
 export interface PodIdentity {
@@ -37,6 +38,8 @@ export interface SandboxConfig extends PodIdentity {
   readonly seLinux?: SeLinuxLabel | undefined;
   /** One container is all there ever is in it, but for others that join that one: it may hold the namespaces itself. */
   readonly lone?: boolean;
+  /** Of the pod's RuntimeClass; absent for the runtime's default. A runtime that does not have it refuses the sandbox. */
+  readonly handler?: string | undefined;
   readonly sysctls: Readonly<Record<string, string>>;
   readonly dns: {
     readonly servers: readonly string[];
@@ -119,6 +122,9 @@ export interface ContainerConfig {
   /** The pod asked for the runtime's default AppArmor profile: the container must not run without one. */
   readonly requiresAppArmor?: boolean;
   readonly seLinux?: SeLinuxLabel | undefined;
+  readonly devices?: DeviceGrants | undefined;
+  /** That of its sandbox. */
+  readonly handler?: string | undefined;
   readonly stdin: boolean;
   readonly stdinOnce: boolean;
   readonly tty: boolean;

@@ -60,6 +60,8 @@ export interface ContainerdRuntimeOptions {
   readonly log?: LogLimits;
   /** Runs containers instead of `runc`, such as `/usr/bin/crun`. */
   readonly program?: string | undefined;
+  /** Programs or shims by the RuntimeClass handler that names them, besides the well-known ones. */
+  readonly handlers?: Readonly<Record<string, string>>;
   /** How registries are reached; absent: by this machine's configuration and this process' environment. */
   readonly registries?: RegistrySettings;
 }
@@ -98,7 +100,7 @@ export class ContainerdRuntime implements Runtime {
     private readonly deps: ContainerdRuntimeDependencies,
     options: ContainerdRuntimeOptions,
   ) {
-    const { address, stateDirectory, scope, program } = options;
+    const { address, stateDirectory, scope, program, handlers } = options;
     this.namespace = options.namespace ?? NAMESPACE;
     const client = new ContainerdClient(deps.clock, address, this.namespace);
     this.client = client;
@@ -106,7 +108,7 @@ export class ContainerdRuntime implements Runtime {
     const records = new Records(join(stateDirectory, 'containers'));
     this.containers = new Containers({ ...deps, client }, records, scope, ({ facts }) => this.emit(facts.pod.uid));
     const { images, containers } = this;
-    const settings = { directory: join(stateDirectory, 'programs'), scope, log: options.log ?? LOG, program };
+    const settings = { directory: join(stateDirectory, 'programs'), scope, log: options.log ?? LOG, program, handlers };
     const { command = systemCommand } = deps;
     const sharedMemory = new SharedMemory(command, join(stateDirectory, 'shm'), scope);
     this.sharedMemory = sharedMemory;

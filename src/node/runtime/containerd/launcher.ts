@@ -22,8 +22,10 @@ import {
   type ContainerMetadata,
   type TrackedContainer,
 } from './containers.js';
+import { withDevices } from './device-edits.js';
 import { devicesAt } from './devices.js';
 import { makeFifos } from './fifos.js';
+import { handlerRuntime, podAnnotations } from './handlers.js';
 import { createVolumes, fillVolumes, volumePaths } from './image-volumes.js';
 import type { ContainerdImages } from './images.js';
 import { ownPlatform } from './manifests.js';
@@ -49,6 +51,8 @@ export interface LauncherSettings {
   readonly log: LogLimits;
   /** Runs containers instead of `runc`. */
   readonly program?: string | undefined;
+  /** Programs or shims by the handler that names them. */
+  readonly handlers?: Readonly<Record<string, string>> | undefined;
 }
 
 const NO_MEMORY_CGROUP =
@@ -130,7 +134,8 @@ export class Launcher {
     await this.deps.containers.records.make(id);
     try {
       if (!hostIpc) await this.deps.sharedMemory.create(id);
-      return await this.create(id, facts, { ...spec, annotations: { [GROUP]: id } }, '');
+      const notes = { [GROUP]: id, ...(config.handler === undefined ? {} : podAnnotations('sandbox', id)) };
+      return await this.create(id, facts, { ...spec, annotations: notes }, '', config.handler);
     } catch (error) {
       // What stays because containerd is away is swept at the agent's next start.
       await this.remove(id, '').catch(() => undefined);
@@ -183,7 +188,10 @@ export class Launcher {
         hasVolumes: volumes.length > 0,
       };
       const group = joined?.facts.kind === 'sandbox' ? { [GROUP]: sandboxId } : {};
-      const known = await this.create(id, facts, { ...spec, annotations: group }, image.name);
+      const ofPod = config.handler === undefined ? {} : podAnnotations('container', sandboxId);
+      const notes = { ...config.devices?.annotations, ...group, ...ofPod };
+      const whole = { ...(await withDevices(spec, config.devices)), annotations: notes };
+      const known = await this.create(id, facts, whole, image.name, config.handler);
       known.rootfs = rootfs;
       return known;
     } catch (error) {
@@ -251,9 +259,18 @@ export class Launcher {
     return this.host;
   }
 
-  private async create(id: string, facts: ContainerMetadata, spec: object, image: string): Promise<TrackedContainer> {
+  private async create(
+    id: string,
+    facts: ContainerMetadata,
+    spec: object,
+    image: string,
+    handler: string | undefined,
+  ): Promise<TrackedContainer> {
     const { client, clock, containers } = this.deps;
-    const runtime = await this.runtime();
+    const runtime =
+      handler === undefined
+        ? await this.runtime()
+        : handlerRuntime(handler, this.settings.handlers, this.hostFacts().bySystemd);
     const snapshot = facts.kind === 'sandbox' ? '' : id;
     const container = {
       id,

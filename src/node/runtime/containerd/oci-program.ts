@@ -73,7 +73,7 @@ export class OciProgram {
   }
 }
 
-function runtimeOf(
+export function runtimeOf(
   program: string | undefined,
   systemdCgroup: boolean,
 ): { readonly name: string; readonly options: Any } {

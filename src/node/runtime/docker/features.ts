@@ -10,6 +10,10 @@ export interface EngineFeatures {
   /** systemd keeps the control groups. */
   readonly bySystemd: boolean;
   readonly cgroupV2?: boolean;
+  /** It passes annotations to the OCI runtime (since API 1.43). */
+  readonly annotations?: boolean;
+  /** It reads CDI files. */
+  readonly cdi?: boolean;
   /** Where it keeps images and containers. */
   readonly directory?: string | undefined;
   /** Present when containerd keeps the images. Engines before 27 do not tell its address. */
@@ -28,6 +32,7 @@ interface Info {
   readonly CgroupDriver?: string;
   readonly CgroupVersion?: string;
   readonly DockerRootDir?: string;
+  readonly CDISpecDirs?: readonly string[] | null;
   readonly Driver?: string;
   readonly DriverStatus?: readonly (readonly string[])[] | null;
   readonly Containerd?: { readonly Address?: string } | null;
@@ -39,6 +44,7 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     CgroupDriver,
     CgroupVersion,
     DockerRootDir,
+    CDISpecDirs,
     Driver = '',
     DriverStatus,
     Containerd,
@@ -51,6 +57,8 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     recursiveReadOnly: (await engine.apiMinor()) >= 44,
     bySystemd: CgroupDriver === 'systemd',
     cgroupV2: CgroupVersion === '2',
+    annotations: (await engine.apiMinor()) >= 43,
+    cdi: (CDISpecDirs ?? []).length > 0,
     directory: DockerRootDir,
     ...(hasImageStore ? { imageStore: { snapshotter: Driver, address: Containerd?.Address } } : {}),
   };

@@ -1,5 +1,6 @@
 /** Pure: what a sandbox or a container of ours is in the words of `POST /containers/create` (API 1.41 and later). */
 import { RuntimeError, type ContainerConfig, type Mount, type SandboxConfig, type SeLinuxLabel } from '../runtime.js';
+import { engineDevices } from './devices.js';
 import type { EngineFeatures } from './features.js';
 import { containerLabels, LABEL, sandboxLabels } from './labels.js';
 import { START_TARGET } from './gated-starts.js';
@@ -88,6 +89,7 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
       IpcMode: config.hostIpc ? 'host' : 'shareable',
       PidMode: config.hostPid ? 'host' : '',
       ...userNamespace(setting.features, needsHostUsers(config)),
+      ...runtimeOf(config),
       Sysctls: config.sysctls,
       OomScoreAdj: Math.max(SANDBOX_OOM_SCORE, setting.lowestOomScore),
       CpuShares: 2,
@@ -105,6 +107,8 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
  * container beside those, where one without requests weighs a hundredth of a service.
  */
 const groupOf = ({ bySystemd }: EngineFeatures) => (bySystemd ? { CgroupParent: 'kubepods.slice' } : {});
+
+const runtimeOf = ({ handler }: Pick<SandboxConfig, 'handler'>) => (handler === undefined ? {} : { Runtime: handler });
 
 const userNamespace = ({ remapsUsers }: EngineFeatures, host: boolean) =>
   remapsUsers && host ? { UsernsMode: 'host' } : {};
@@ -128,6 +132,7 @@ export function containerSpecification(
 ): object {
   const { resources } = config;
   const { openFiles } = setting;
+  const granted = engineDevices(config.devices, setting.features);
   const start = 'start' in place ? place.start : undefined;
   const memory = resources.memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY, resources.memoryLimitBytes);
   return {
@@ -150,12 +155,15 @@ export function containerSpecification(
       ...mountsOf(
         [
           ...config.mounts.filter(({ isDevice }) => !isDevice),
+          ...granted.mounts.filter((own) => !config.mounts.some((one) => one.containerPath === own.containerPath)),
           ...startMounts(start),
           ...resolvConfMounts(config, place),
         ],
         setting.features,
       ),
-      Devices: config.mounts.filter(({ isDevice }) => isDevice).map(device),
+      Devices: [...config.mounts.filter(({ isDevice }) => isDevice).map(device), ...granted.devices],
+      ...granted.hostConfig,
+      ...runtimeOf(config),
       CpuShares: resources.cpuShares,
       ...groupOf(setting.features),
       CpuQuota: resources.cpuQuotaUs,

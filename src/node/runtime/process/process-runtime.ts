@@ -138,6 +138,9 @@ export class ProcessRuntime implements Runtime {
   }
 
   async runSandbox(config: SandboxConfig): Promise<Sandbox> {
+    if (config.handler !== undefined) {
+      throw new RuntimeError('ERR_SANDBOX', `the process runtime has no handler "${config.handler}"`);
+    }
     const { namespace, name, uid, attempt, hostNetwork, annotations } = config;
     const sandbox: Sandbox = {
       namespace,
