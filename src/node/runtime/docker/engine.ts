@@ -6,6 +6,7 @@
  */
 import { Agent } from 'node:http';
 import { Readable } from 'node:stream';
+import { inspect } from 'node:util';
 import Docker from 'dockerode';
 import type { Clock } from '../../../base/clock.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -43,6 +44,16 @@ export interface RawRequest {
 const NEWEST_API_MINOR = 47;
 const MAX_IDLE_CONNECTIONS = 8;
 
+/**
+ * docker-modem formats the options of every request for its debug log, to any depth and even when that log is off. With an ordinary agent
+ * that includes every open socket, which doubles the agent's CPU time while pods start.
+ */
+class OpaqueAgent extends Agent {
+  [inspect.custom](): string {
+    return 'Agent';
+  }
+}
+
 export class DockerEngine {
   private readonly settings: Docker.DockerOptions & { readonly agent: Agent };
   /** Negotiated again after the engine was unreachable: another one may answer then. */
@@ -52,7 +63,7 @@ export class DockerEngine {
     private readonly clock: Clock,
     private readonly options: EngineOptions,
   ) {
-    const agent = new Agent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
+    const agent = new OpaqueAgent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
     this.settings = { host: undefined, ...connection(options.host), protocol: 'http', agent };
   }
 

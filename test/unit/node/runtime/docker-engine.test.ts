@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { systemClock } from '../../../../src/base/clock.js';
 import { DockerEngine, statusOf } from '../../../../src/node/runtime/docker/engine.js';
 import { EngineContainers } from '../../../../src/node/runtime/docker/containers.js';
@@ -34,6 +35,16 @@ describe('calls of the docker engine', () => {
     }
     return connections;
   }
+
+  it('keep the open connections out of what the modem formats for each request', async () => {
+    await withEngine(
+      (_, response) => response.end('[]'),
+      async (engine) => {
+        const modem = await engine.call((docker) => Promise.resolve(docker.modem));
+        assert.doesNotMatch(inspect(modem, { showHidden: true, depth: null }), /freeSockets/);
+      },
+    );
+  });
 
   it('share one connection, and carry queries and bodies', async () => {
     const connections = await withEngine(
