@@ -16,7 +16,7 @@ export class Agent {
   /** Where it is reached now. */
   address: string;
   /** False: it finds its address by itself, and follows it. */
-  toldAddress = true;
+  toldAddress: boolean;
   readonly dataDir: string;
   /** Variables of its environment beside those of this process. */
   readonly env: Record<string, string> = {};
@@ -29,6 +29,7 @@ export class Agent {
   ) {
     this.name = `h${host}`;
     this.address = lab.address(host);
+    this.toldAddress = !lab.hasSites;
     this.dataDir = lab.dataDir(host);
   }
 

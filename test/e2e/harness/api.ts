@@ -38,12 +38,13 @@ export class Api {
     private readonly agent: HttpsAgent,
   ) {}
 
-  static async open(kubeconfig: string, peer: string, port = 6443): Promise<Api> {
+  static async open(kubeconfig: string, peer: string, port = 6443, servername?: string): Promise<Api> {
     const { clusters, users } = parse(await readFile(kubeconfig, 'utf8')) as Kubeconfig;
     const decode = (text: string | undefined) => Buffer.from(text ?? '', 'base64');
     const { user } = users[0];
     const agent = new HttpsAgent({
       keepAlive: true,
+      ...(servername !== undefined && { servername }),
       ca: decode(clusters[0].cluster['certificate-authority-data']),
       cert: decode(user['client-certificate-data']),
       key: decode(user['client-key-data']),

@@ -21,10 +21,10 @@ export class Cluster {
   readonly logDir = process.env['SKEIN_E2E_LOGS'] ?? join(tmpdir(), `skein-e2e-${process.pid}`);
   private readonly apis = new Map<string, Api>();
 
-  /** Starts the hosts without agents. */
-  async openHosts(count: number): Promise<void> {
+  /** Starts the hosts without agents. `sites`: as for `scripts/lab up --sites`. */
+  async openHosts(count: number, sites?: string): Promise<void> {
     await mkdir(this.logDir, { recursive: true });
-    await this.lab.up(count);
+    await this.lab.up(count, ...(sites === undefined ? [] : ['--sites', sites]));
     for (let host = 1; host <= count; host++) {
       this.agents.push(new Agent(this.lab, host, join(this.logDir, `h${host}.log`)));
     }
@@ -36,8 +36,8 @@ export class Cluster {
   }
 
   /** Starts hosts and agents; the first founds, the others join. Resolves when all nodes are ready. */
-  async open(count: number): Promise<void> {
-    await this.openHosts(count);
+  async open(count: number, sites?: string): Promise<void> {
+    await this.openHosts(count, sites);
     await this.startAgents();
   }
 
@@ -78,13 +78,15 @@ export class Cluster {
     const { address } = this.agent(host);
     const present = this.apis.get(address);
     if (present) return present;
-    const api = await Api.open(this.kubeconfig, address);
+    const api = await Api.open(this.kubeconfig, address, 6443, this.lab.serverName);
     this.apis.set(address, api);
     return api;
   }
 
   kubectl(host: number, args: readonly string[], options: KubectlOptions = {}): Promise<Result> {
-    return kubectl(this.kubeconfig, this.agent(host).address, args, options);
+    const { serverName } = this.lab;
+    const verify = serverName === undefined ? [] : ['--tls-server-name', serverName];
+    return kubectl(this.kubeconfig, this.agent(host).address, [...verify, ...args], options);
   }
 
   /** Runs kubectl; rejects unless it ends with 0. */
@@ -216,7 +218,10 @@ export class Cluster {
 }
 
 /** Declares set-up and tear-down of a cluster for the enclosing suite; skipped, loudly, where there can be no hosts. */
-export function useCluster(count: number, { agents = true }: { agents?: boolean } = {}): Cluster {
+export function useCluster(
+  count: number,
+  { agents = true, sites }: { agents?: boolean; sites?: string } = {},
+): Cluster {
   const cluster = new Cluster();
   let failed = false;
   before('hosts and agents are up', async function () {
@@ -227,7 +232,7 @@ export function useCluster(count: number, { agents = true }: { agents?: boolean 
       this.skip();
     }
     try {
-      await (agents ? cluster.open(count) : cluster.openHosts(count));
+      await (agents ? cluster.open(count, sites) : cluster.openHosts(count, sites));
     } catch (error) {
       failed = true;
       dump(await cluster.describe());

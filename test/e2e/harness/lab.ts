@@ -8,6 +8,20 @@ import { must, run, type Result, type RunOptions } from './command.js';
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const LAB = join(ROOT, 'scripts/lab');
 
+/** A rented server, and two homes whose machines both have the address 192.168.1.10. */
+export const THREE_SITES = 'public:1 nat:2 nat:3';
+
+/** What the uplink of a site does to packets; see `scripts/lab link`. */
+export interface Link {
+  /** Added to the round trip, in milliseconds. */
+  readonly delay?: number;
+  readonly jitter?: number;
+  /** Percent, in each direction. */
+  readonly loss?: number;
+  /** Larger packets are dropped without ICMP. */
+  readonly mtu?: number;
+}
+
 /** Why there can be no hosts here; undefined where there can. */
 export function noHostsReason(): string | undefined {
   if (process.env['SKEIN_NO_HOSTS']) return 'real hosts cannot be had on this machine';
@@ -31,6 +45,8 @@ export class Lab {
   private readonly env = { SKEIN_LAB: this.name };
   private readonly ownerFile = `/run/skein-lab/${this.name}/owner`;
   private addresses: readonly string[] = [];
+  /** With sites, {@link address} is only where this process reaches a host: the host itself does not know that address. */
+  hasSites = false;
 
   /** Starts hosts 1 to `count`; what a crashed run of the same name left goes first. Rejects while another run has them. */
   async up(count: number, ...options: string[]): Promise<void> {
@@ -40,6 +56,7 @@ export class Lab {
     }
     await this.down();
     await must(LAB, ['up', String(count), ...options], { env: this.env, timeoutMs: 120_000 });
+    this.hasSites = options.includes('--sites');
     await writeFile(this.ownerFile, String(process.pid));
     const status = await must(LAB, ['status'], { env: this.env });
     this.addresses = [...status.matchAll(/^h\d+ +(\S+)/gm)].map(([, address]) => address ?? '');
@@ -53,6 +70,21 @@ export class Lab {
     const address = this.addresses[host - 1];
     if (address === undefined) throw new Error(`there is no host ${host}`);
     return address;
+  }
+
+  /** The name to verify an API server's certificate against, where it does not cover {@link address}. */
+  get serverName(): string | undefined {
+    return this.hasSites ? 'kubernetes' : undefined;
+  }
+
+  /** Runs any command of `scripts/lab`; resolves with its output. */
+  async run(...args: readonly (string | number)[]): Promise<string> {
+    return (await must(LAB, args.map(String), { env: this.env, timeoutMs: 120_000 })).trim();
+  }
+
+  /** Degrades the uplink of a host's site; without settings, restores it. */
+  async link(host: number, link: Link = {}): Promise<void> {
+    await this.run('link', host, ...Object.entries(link).flatMap(([name, value]) => [`--${name}`, String(value)]));
   }
 
   /** Gives a host another address, and takes the one it had, as a DHCP server may. */
@@ -78,8 +110,12 @@ export class Lab {
   }
 
   /** The command line that runs `argv` on a host; its process is the command's own. */
-  commandOn(host: number, argv: readonly string[]): { program: string; args: string[]; env: Record<string, string> } {
-    return { program: LAB, args: ['exec', String(host), ...argv], env: this.env };
+  commandOn(
+    host: number | 'internet',
+    argv: readonly string[],
+  ): { program: string; args: string[]; env: Record<string, string> } {
+    const place = host === 'internet' ? [host] : ['exec', String(host)];
+    return { program: LAB, args: [...place, ...argv], env: this.env };
   }
 
   exec(host: number, argv: readonly string[], options: RunOptions = {}): Promise<Result> {
