@@ -39,6 +39,7 @@ function alone(): Transport {
     start: done,
     stop: done,
     peers: () => [],
+    pathOf: () => undefined,
     subscribe: none,
     send: () => false,
     onMessage: none,

@@ -6,6 +6,8 @@ import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 import { Libp2pTransport } from '../p2p/libp2p/transport.js';
 import type { TcpProbe } from '../p2p/machine-watch.js';
 import { Membership } from '../p2p/membership.js';
+import { MeshDirectory } from '../p2p/mesh-directory.js';
+import type { PeerMesh } from '../p2p/peer-mesh.js';
 import { PeerExchange } from '../p2p/peer-exchange.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
@@ -33,6 +35,8 @@ export interface MeshView {
 
 export interface Mesh extends MeshView {
   readonly transport: Libp2pTransport;
+  /** What the pod network and status use of it. */
+  readonly peerMesh: PeerMesh;
   /** In the order to start them: who listens comes before what speaks. */
   readonly services: readonly Service[];
   /** Tells the others what is new about this peer. */
@@ -103,10 +107,13 @@ export function createMesh(
   };
   const tcpProbe: TcpProbe = async (at, timeoutMs) =>
     isolation.reason === undefined && (await probeTcp(base.clock, at, timeoutMs)) !== 'silent';
-  const services = [membership, new PeerExchange(base, transport), transport];
+  const peerMesh = new MeshDirectory({ transport, membership, isRemoved: (id) => gate.isRevoked(id) });
+  gate.onRevoked(() => peerMesh.changed());
+  const services = [membership, peerMesh, new PeerExchange(base, transport), transport];
   return {
     transport,
     membership,
+    peerMesh,
     tcpProbe,
     podAnswers: createPodAnswers(base.clock),
     services,

@@ -20,6 +20,7 @@ const FAREWELL_MS = 1_000;
 
 export class PeerAllowlist {
   private readonly revoked = new Set<string>();
+  private readonly listeners: (() => void)[] = [];
   private level = FIRST_FORMAT;
 
   /** @param formats what the build knows. */
@@ -44,9 +45,15 @@ export class PeerAllowlist {
     return this.revoked.has(id);
   }
 
+  /** Calls back after peers were removed. */
+  onRevoked(listener: () => void): void {
+    this.listeners.push(listener);
+  }
+
   /** @internal */
   revoke(ids: readonly string[]): void {
     for (const id of ids) this.revoked.add(id);
+    for (const listener of this.listeners) listener();
   }
 
   /** @internal True when it rose. */

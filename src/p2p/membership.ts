@@ -9,6 +9,7 @@ import { Packr } from 'msgpackr';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
+import { LinkDelay } from './link-delay.js';
 import {
   decide,
   newMembershipState,
@@ -47,23 +48,27 @@ export const HEARTBEAT_MS = 250;
 
 const CHANNEL = 'membership';
 const MAX_ATTRIBUTE_BYTES = 4096;
+const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'tunnel'];
 type Attributes = Readonly<Record<string, unknown>>;
 
 /**
- * On the wire: heartbeat `[0, version, attributes or null]`, request for attributes `[1]`, question `[2, about]`, answer
+ * On the wire: heartbeat `[0, version, attributes or null, timestamp, echo]`, request for attributes `[1]`, question `[2, about]`, answer
  * `[3, about, connected, heardAgoMs]`, request for a heartbeat `[4]`, verdict `[5, about]`.
  */
 type Message =
-  | readonly [0, number, Attributes | null]
+  | readonly [0, number, Attributes | null, number?, (number | null)?]
   | readonly [1]
   | readonly [2, PeerId]
   | readonly [3, PeerId, boolean, number]
   | readonly [4]
   | readonly [5, PeerId];
 
-/** A witness is believed only about its address and version: it cannot pose as a node or an API server, nor vouch for machines. */
-const trusted = ({ witness }: PeerInfo, said: Attributes): Attributes =>
-  witness ? { address: said['address'], version: said['version'], witness: true, displaced: true } : said;
+/** A witness is believed only about its addresses and version: it cannot pose as a node or an API server, nor vouch for machines. */
+function trusted({ witness }: PeerInfo, said: Attributes): Attributes {
+  if (!witness) return said;
+  const believed = WITNESS_ATTRIBUTES.filter((key) => said[key] !== undefined).map((key) => [key, said[key]] as const);
+  return { ...Object.fromEntries(believed), witness: true, displaced: true };
+}
 
 export class Membership implements Service, MembershipView {
   readonly name = 'membership';
@@ -74,6 +79,7 @@ export class Membership implements Service, MembershipView {
   private own: Attributes = {};
   private version: number;
   private readonly attributes = new Map<PeerId, { readonly version: number; readonly value: Attributes }>();
+  private readonly delays = new Map<PeerId, LinkDelay>();
   private readonly listeners = new Set<() => void>();
   private watched: ReadonlySet<PeerId> = new Set();
   private watchAll = true;
@@ -112,10 +118,14 @@ export class Membership implements Service, MembershipView {
       this.transport.onMessage(CHANNEL, (from, message) => this.receive(from, message)),
       this.transport.subscribe({
         onConnected: (peer) => {
+          this.delays.set(peer.id, new LinkDelay());
           this.feed({ type: 'connected', peer });
-          this.send(peer.id, [0, this.version, this.own]);
+          this.heartbeat(peer.id, this.own);
         },
-        onDisconnected: (peer) => this.feed({ type: 'disconnected', id: peer.id }),
+        onDisconnected: (peer) => {
+          this.delays.delete(peer.id);
+          this.feed({ type: 'disconnected', id: peer.id });
+        },
         onRefused: (peer) => this.feed({ type: 'refused', id: peer.id }),
       }),
       clock.interval(this.heartbeatMs, () => this.beat()),
@@ -153,6 +163,11 @@ export class Membership implements Service, MembershipView {
     return third?.connected && third.liveness === 'alive' ? via : undefined;
   }
 
+  /** The smoothed round-trip time to a connected peer; undefined until measured, and of older builds. */
+  rttMs(id: PeerId): number | undefined {
+    return this.delays.get(id)?.rttMs;
+  }
+
   onChange(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -167,7 +182,7 @@ export class Membership implements Service, MembershipView {
     if (packed.equals(present)) return;
     this.own = Object.freeze({ ...attributes });
     this.version++;
-    for (const peer of this.transport.peers()) this.send(peer.id, [0, this.version, this.own]);
+    for (const peer of this.transport.peers()) this.heartbeat(peer.id, this.own);
     this.notify();
   }
 
@@ -184,7 +199,7 @@ export class Membership implements Service, MembershipView {
   }
 
   private beat(): void {
-    for (const peer of this.transport.peers()) if (this.watches(peer.id)) this.send(peer.id, [0, this.version, null]);
+    for (const peer of this.transport.peers()) if (this.watches(peer.id)) this.heartbeat(peer.id, null);
     const dueMs = this.beatMs;
     this.beatMs = this.deps.clock.monotonicMs() + this.heartbeatMs;
     this.tick(dueMs);
@@ -215,6 +230,11 @@ export class Membership implements Service, MembershipView {
     return this.watchAll || this.watched.has(id);
   }
 
+  private heartbeat(to: PeerId, attributes: Attributes | null): void {
+    const nowMs = this.deps.clock.monotonicMs();
+    this.send(to, [0, this.version, attributes, nowMs, this.delays.get(to)?.echo(nowMs) ?? null]);
+  }
+
   private send(to: PeerId, message: Message): void {
     this.transport.send(to, CHANNEL, this.packr.pack(message));
   }
@@ -224,10 +244,13 @@ export class Membership implements Service, MembershipView {
     this.feed({ type: 'heard', id: from });
     switch (message[0]) {
       case 0:
+        this.delays.get(from)?.received(message[3], message[4], this.deps.clock.monotonicMs());
+        // The first heartbeat of a connection is answered at once, so that its delay is known after one round trip.
+        if (message[4] === null) this.heartbeat(from, null);
         this.learn(from, message[1], message[2]);
         return;
       case 1:
-        this.send(from, [0, this.version, this.own]);
+        this.heartbeat(from, this.own);
         return;
       case 2:
         this.answer(from, message[1]);
@@ -236,7 +259,7 @@ export class Membership implements Service, MembershipView {
         this.feed({ type: 'opinion', from, about: message[1], connected: message[2], heardAgoMs: message[3] });
         return;
       case 4:
-        this.send(from, [0, this.version, null]);
+        this.heartbeat(from, null);
         return;
       case 5:
         this.feed({ type: 'told-dead', id: message[1] });

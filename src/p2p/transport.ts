@@ -25,6 +25,14 @@ export interface PeerInfo {
   readonly witness?: boolean;
 }
 
+/** How a connection runs. */
+export interface PeerPath {
+  /** The IP address at the other end of a direct connection. */
+  readonly remoteHost?: string;
+  /** The peer that relays the connection. */
+  readonly relay?: PeerId;
+}
+
 export interface TransportEvents {
   onConnected(peer: PeerInfo): void;
   /** The connection is gone; suspicion, not proof of death. */
@@ -40,6 +48,8 @@ export interface Transport extends Service {
   readonly self: PeerInfo;
   /** Connected and admitted peers, without this one. */
   peers(): readonly PeerInfo[];
+  /** Undefined when the peer is not connected. */
+  pathOf(peer: PeerId): PeerPath | undefined;
   /** Adds a listener; present peers are reported at once. */
   subscribe(events: TransportEvents): () => void;
   /**

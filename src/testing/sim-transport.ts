@@ -1,6 +1,6 @@
 /** One peer's end of a simulated network. */
 import type { Admission } from '../p2p/libp2p/admission.js';
-import type { PeerId, PeerInfo, Transport, TransportEvents } from '../p2p/transport.js';
+import type { PeerId, PeerInfo, PeerPath, Transport, TransportEvents } from '../p2p/transport.js';
 import type { SimConnection } from './sim-connection.js';
 
 /** What a transport needs of `SimNetwork`. */
@@ -45,6 +45,10 @@ export class SimTransport implements Transport {
 
   peers(): readonly PeerInfo[] {
     return [...this.present.values()].map(({ peer }) => peer).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  pathOf(peer: PeerId): PeerPath | undefined {
+    return this.present.has(peer) ? {} : undefined;
   }
 
   subscribe(events: TransportEvents): () => void {

@@ -6,15 +6,17 @@
  * connection). A message must not be changed after it was given to `send` or `publish`.
  */
 import '../../base/polyfill.js';
+import type { Duplex } from 'node:stream';
 import type { Connection, Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { noMetrics, type Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
-import type { PeerId, PeerInfo, Transport, TransportEvents } from '../transport.js';
+import type { PeerId, PeerInfo, PeerPath, Transport, TransportEvents } from '../transport.js';
 import { formatHostPort, hostPortOf, tcpMultiaddr, parseHostPort, type HostPort } from './address.js';
 import { noAddressBook, type AddressBook, type Admission } from './admission.js';
 import { AddressBookWriter } from './address-book-writer.js';
+import { ByteStreams, MAX_STREAMS, STREAM_PROTOCOL, type StreamHandler } from './byte-streams.js';
 import { Dialer } from './dialer.js';
 import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
 import { peerIdOf, type MeshSecret } from './identity.js';
@@ -76,6 +78,7 @@ export class Libp2pTransport implements Transport {
   private readonly links = new Map<PeerId, Link>();
   private readonly listeners = new Set<TransportEvents>();
   private readonly channels = new Map<string, (from: PeerId, message: Uint8Array) => void>();
+  private readonly streams = new ByteStreams();
   private readonly dialer: Dialer;
   private readonly gossip: Gossip;
   private readonly reception: Handshake;
@@ -149,6 +152,10 @@ export class Libp2pTransport implements Transport {
         maxInboundStreams: 256,
         maxOutboundStreams: 256,
       });
+      await node.handle(STREAM_PROTOCOL, (stream, connection) => this.acceptStream(stream, connection), {
+        maxInboundStreams: MAX_STREAMS,
+        maxOutboundStreams: MAX_STREAMS,
+      });
       await node.start();
     } catch (error) {
       await node.stop();
@@ -181,6 +188,23 @@ export class Libp2pTransport implements Transport {
 
   peers(): readonly PeerInfo[] {
     return [...this.links.values()].map(({ peer }) => peer).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  pathOf(peer: PeerId): PeerPath | undefined {
+    const connection = this.links.get(peer)?.connection;
+    if (!connection) return undefined;
+    const remoteHost = parseHostPort(hostPortOf(connection.remoteAddr) ?? '')?.host;
+    return remoteHost === undefined ? {} : { remoteHost };
+  }
+
+  async openStream(to: PeerId, protocol: string): Promise<Duplex> {
+    const link = this.links.get(to);
+    if (!link) throw new Error(`peer ${to} is not connected`);
+    return this.streams.open(link.connection, protocol);
+  }
+
+  onStream(protocol: string, handler: StreamHandler): () => void {
+    return this.streams.on(protocol, handler);
   }
 
   subscribe(events: TransportEvents): () => void {
@@ -318,6 +342,12 @@ export class Libp2pTransport implements Transport {
     readChannel(stream, this.maxMessageBytes(), (channel, message) => {
       if (this.links.get(peer)?.connection.id === connection.id) this.deliver(peer, channel, message);
     });
+  }
+
+  private acceptStream(stream: Stream, connection: Connection): void {
+    const peer = connection.remotePeer.toString() as PeerId;
+    if (this.links.get(peer)?.connection.id === connection.id) this.streams.accept(peer, stream);
+    else stream.abort(new Error('not admitted on this connection'));
   }
 
   private deliver(from: PeerId, channel: string, message: Uint8Array): void {
