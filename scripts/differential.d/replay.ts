@@ -1,0 +1,68 @@
+/** Sends recorded requests to skein and lists the answers that differ. */
+import { json } from './documents.js';
+import type { Exchange, Group } from './groups.js';
+import { INTENDED, type Intended } from './intended.js';
+import type { Recorded } from './recording.js';
+import { createNamespace, NAMESPACE, type Answer, type Server } from './server.js';
+import { startSkein } from './skein-server.js';
+import { isAccepted, judge, messageOf, type Verdict } from './verdict.js';
+
+export interface Disagreement extends Verdict {
+  readonly group: string;
+  readonly label: string;
+  readonly request?: Exchange['request'];
+  readonly kubernetes: string;
+  readonly skein: string;
+}
+
+export interface Outcome {
+  readonly compared: number;
+  readonly intended: number;
+  readonly disagreements: readonly Disagreement[];
+}
+
+export async function startReplayServer(): Promise<Server> {
+  const server = await startSkein();
+  await createNamespace(server, NAMESPACE);
+  return server;
+}
+
+const brief = (answer: Answer): string =>
+  [answer.code, isAccepted(answer) ? '' : messageOf(answer).slice(0, 1500), ...answer.warnings].join(' ');
+
+const applies = (one: Intended, request: string): boolean => one.requests.test(request);
+
+export async function replay(server: Server, group: Group, recorded: readonly Recorded[]): Promise<Outcome> {
+  const mutations = recorded.flatMap(({ mutation }) => mutation ?? []);
+  let exchanges: Exchange[];
+  try {
+    exchanges = await group.send(server, mutations);
+  } catch (error) {
+    const failure = { group: group.name, label: '', kubernetes: '', skein: String(error) };
+    return { compared: 1, intended: 0, disagreements: [{ rank: 'e', cause: 'could not be sent', ...failure }] };
+  }
+  const byLabel = new Map(recorded.map(({ label, answer }) => [label, answer]));
+  const known = new Set<string>();
+  const disagreements: Disagreement[] = [];
+  let compared = 0;
+  let intended = 0;
+  for (const { label, request, answer, ignore } of exchanges) {
+    const theirs = byLabel.get(label);
+    if (!theirs) continue;
+    compared++;
+    const exceptions = INTENDED.filter((one) => applies(one, `${group.name}: ${label}`));
+    const ignores = (at: string) => ignore?.test(at) === true || exceptions.some(({ paths }) => paths?.test(at));
+    const found = judge(theirs, answer, { sent: json(request.body ?? ''), ignores, known });
+    if (!found) continue;
+    // The value of an expression comes back as the text of a refusal.
+    const isValue =
+      found.rank === 'd' && label.startsWith('evaluate ') && !messageOf(theirs).includes('evaluating rule');
+    const verdict: Verdict = isValue ? { rank: 'c', cause: label } : found;
+    const both = { kubernetes: brief(theirs), skein: brief(answer) };
+    const isIntended = ({ kubernetes, skein }: Intended) =>
+      (kubernetes ?? skein) && (kubernetes?.test(both.kubernetes) ?? true) && (skein?.test(both.skein) ?? true);
+    if (verdict.rank !== 'e' && exceptions.some(isIntended)) intended++;
+    else disagreements.push({ ...verdict, group: group.name, label, request, ...both });
+  }
+  return { compared, intended, disagreements };
+}
