@@ -60,6 +60,33 @@ export const PRIORITYLEVELCONFIGURATIONS = ref(
   'PriorityLevelConfiguration',
   false,
 );
+export const MUTATINGADMISSIONPOLICIES = ref(
+  'admissionregistration.k8s.io',
+  'v1',
+  'mutatingadmissionpolicies',
+  'MutatingAdmissionPolicy',
+  false,
+);
+export const MUTATINGADMISSIONPOLICYBINDINGS = ref(
+  'admissionregistration.k8s.io',
+  'v1',
+  'mutatingadmissionpolicybindings',
+  'MutatingAdmissionPolicyBinding',
+  false,
+);
+export const SERVICECIDRS = ref('networking.k8s.io', 'v1', 'servicecidrs', 'ServiceCIDR', false);
+export const IPADDRESSES = ref('networking.k8s.io', 'v1', 'ipaddresses', 'IPAddress', false);
+export const VOLUMEATTRIBUTESCLASSES = ref(
+  'storage.k8s.io',
+  'v1',
+  'volumeattributesclasses',
+  'VolumeAttributesClass',
+  false,
+);
+export const DEVICECLASSES = ref('resource.k8s.io', 'v1', 'deviceclasses', 'DeviceClass', false);
+export const RESOURCECLAIMS = ref('resource.k8s.io', 'v1', 'resourceclaims', 'ResourceClaim');
+export const RESOURCECLAIMTEMPLATES = ref('resource.k8s.io', 'v1', 'resourceclaimtemplates', 'ResourceClaimTemplate');
+export const RESOURCESLICES = ref('resource.k8s.io', 'v1', 'resourceslices', 'ResourceSlice', false);
 
 /** `v1` or `group/version`. */
 export const apiVersionOf = ({ group, version }: { group: string; version: string }) =>

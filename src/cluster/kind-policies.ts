@@ -1,8 +1,11 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
+import { OLDEST_MINOR } from '../api/features/gates.js';
 import type { KubeObject } from '../api/object.js';
 import { loadData } from '../api/schema/data.js';
 import type { KindRegistry } from '../api/schema/registry.js';
-import { GENERIC_LAYOUT, layoutOf, type Layout, type SchemaNode } from '../store/crdt/shape.js';
+import { schemaAt } from '../api/schema/releases.js';
+import type { OpenApiSchema } from '../api/schema/schema.js';
+import { GENERIC_LAYOUT, layoutOf, type Layout } from '../store/crdt/shape.js';
 import type { KindPolicies, KindPolicy } from '../store/kind-policy.js';
 import { CONFLICT_KIND } from '../store/replication/conflict-log.js';
 import { REGISTRY_OBJECT } from '../store/replication/peer-registry.js';
@@ -86,14 +89,14 @@ function makePolicy(registry: Pick<KindRegistry, 'all'>, group: string, resource
   };
 }
 
+/**
+ * A layout is part of the data format: peers of all builds must lay an object out alike. So it follows the schemas of the first
+ * release, in which a later field is a leaf and a later kind has the generic layout.
+ */
 function layoutFor(registry: Pick<KindRegistry, 'all'>, group: string, resource: string): Layout {
   const info = registry.all().find((one) => one.group === group && one.resource === resource);
-  const schemas = builtInSchemas();
-  const schema = info && schemas[info.schemaName];
-  return schema ? layoutOf(schema, (ref) => schemas[ref.slice(ref.lastIndexOf('/') + 1)]) : GENERIC_LAYOUT;
-}
-
-function builtInSchemas(): Readonly<Record<string, SchemaNode>> {
-  const data = loadData('schemas') as { components?: { schemas: Record<string, SchemaNode> } };
-  return data.components?.schemas ?? (data as Record<string, SchemaNode>);
+  const schemas = loadData('schemas') as Record<string, OpenApiSchema>;
+  const named = (name: string) => schemaAt(OLDEST_MINOR, name, schemas[name]);
+  const schema = info && named(info.schemaName);
+  return schema ? layoutOf(schema, (ref) => named(ref.slice(ref.lastIndexOf('/') + 1))) : GENERIC_LAYOUT;
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 
-export type DataName = 'schemas' | 'resources' | 'go-fields' | 'protobuf';
+export type DataName = 'schemas' | 'resources' | 'go-fields' | 'protobuf' | 'added';
 
 /** Reads one data file. Synchronous and uncached: callers keep what they make of it. */
 export function loadData(name: DataName): unknown {

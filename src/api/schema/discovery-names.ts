@@ -26,10 +26,12 @@ export const SHORT_NAMES: Readonly<Record<string, readonly string[]>> = {
   'certificates.k8s.io/certificatesigningrequests': ['csr'],
   'events.k8s.io/events': ['ev'],
   'networking.k8s.io/ingresses': ['ing'],
+  'networking.k8s.io/ipaddresses': ['ip'],
   'networking.k8s.io/networkpolicies': ['netpol'],
   'policy/poddisruptionbudgets': ['pdb'],
   'scheduling.k8s.io/priorityclasses': ['pc'],
   'storage.k8s.io/storageclasses': ['sc'],
+  'storage.k8s.io/volumeattributesclasses': ['vac'],
 };
 
 const ALL = ['all'];
@@ -47,6 +49,8 @@ export const CATEGORIES: Readonly<Record<string, readonly string[]>> = {
   'autoscaling/horizontalpodautoscalers': ALL,
   'batch/cronjobs': ALL,
   'batch/jobs': ALL,
+  'admissionregistration.k8s.io/mutatingadmissionpolicies': API_EXTENSIONS,
+  'admissionregistration.k8s.io/mutatingadmissionpolicybindings': API_EXTENSIONS,
   'admissionregistration.k8s.io/mutatingwebhookconfigurations': API_EXTENSIONS,
   'admissionregistration.k8s.io/validatingadmissionpolicies': API_EXTENSIONS,
   'admissionregistration.k8s.io/validatingadmissionpolicybindings': API_EXTENSIONS,

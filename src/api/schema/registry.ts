@@ -4,9 +4,11 @@
  */
 import { builtInView, type StorageView } from '../conversion/conversion.js';
 import type { CustomResourceRules } from '../customresources/rules.js';
-import type { ResourceRef } from '../resource.js';
+import { ServedRelease, type Features } from '../features/gates.js';
+import { apiVersionOf, type ResourceRef } from '../resource.js';
 import { loadData } from './data.js';
 import { CATEGORIES, SHORT_NAMES } from './discovery-names.js';
+import { addedIn } from './releases.js';
 import { type GoFieldsTable, type ObjectNode, type OpenApiSchema, type SchemaNode, SchemaCompiler } from './schema.js';
 
 /** A kind and its schema, with or without a resource of its own (`Scale`, `Eviction`, `DeleteOptions` have none). */
@@ -41,6 +43,8 @@ export interface ResourceInfo extends ResourceRef, KindInfo {
   readonly view: StorageView | undefined;
   /** What the definition of a custom resource says about its objects; undefined for built-in kinds. */
   readonly rules: CustomResourceRules | undefined;
+  /** The feature gates of the registry that it is in. */
+  readonly features: Features;
 }
 
 export interface GroupInfo {
@@ -106,6 +110,7 @@ export class KindRegistry {
   readonly #kinds = new Map<string, KindInfo>();
   readonly #generations = new Map<string, number>();
   readonly #builtInGroups = new Set<string>();
+  readonly #release = new ServedRelease();
   #generation = 0;
   #all: readonly ResourceInfo[] | undefined;
   #groups: readonly GroupInfo[] | undefined;
@@ -121,6 +126,24 @@ export class KindRegistry {
     for (const [groupVersion, entries] of Object.entries(resources)) registry.#addBuiltIn(groupVersion, entries);
     for (const { group } of registry.all()) registry.#builtInGroups.add(group);
     return registry;
+  }
+
+  /** The Kubernetes release that is served: the newest, until `serve` is called. */
+  get features(): Features {
+    return this.#release;
+  }
+
+  /** Changes the release. Kinds of later releases stay registered, so that components can read them: see `isServed`. */
+  serve(minor: number): void {
+    if (minor === this.#release.minor) return;
+    this.#release.minor = minor;
+    for (const info of this.all()) this.#changed(info);
+  }
+
+  /** Whether the release that is served has the resource, and the subresource if one is named. */
+  isServed(resource: ResourceRef, subresource = ''): boolean {
+    const name = `${apiVersionOf(resource)}/${resource.resource}`;
+    return Math.max(addedIn(name), addedIn(`${name}/${subresource}`)) <= this.#release.minor;
   }
 
   /** Whether the group is Kubernetes' own; the core group is the empty text. */
@@ -217,6 +240,7 @@ export class KindRegistry {
       listKind: kind.listKind ?? `${kind.kind}List`,
       view: kind.view,
       rules: kind.rules,
+      features: this.#release,
     });
   }
 
@@ -306,6 +330,7 @@ export class KindRegistry {
       listKind: `${kind}List`,
       view: builtInView(group, version, resource),
       rules: undefined,
+      features: this.#release,
     });
   }
 

@@ -90,6 +90,8 @@ export type SchemaNode = ScalarNode | AnyNode | ListNode | MapNode | ObjectNode;
 export interface GoField {
   readonly pointer: boolean;
   readonly omitEmpty: boolean;
+  /** Left out when it is the zero value, also if that is a struct. */
+  readonly omitZero?: boolean;
 }
 
 export interface FieldNode {
@@ -109,7 +111,7 @@ export interface FieldNode {
   readonly patchStrategies: readonly string[];
 }
 
-/** `io.k8s.api.core.v1.Pod` -> JSON field -> `*`, `?`, `*?` or the empty string; `$inline` lists embedded structs. */
+/** `io.k8s.api.core.v1.Pod` -> JSON field -> `*`, `?`, `*?`, `?z` or the empty string; `$inline` lists embedded structs. */
 export type GoFieldsTable = Readonly<Record<string, Readonly<Record<string, string | readonly string[]>>>>;
 
 const REF_PREFIX = '#/components/schemas/';
@@ -146,6 +148,7 @@ const GO_FLAGS: Readonly<Record<string, GoField>> = {
   '': Object.freeze({ pointer: false, omitEmpty: false }),
   '*': Object.freeze({ pointer: true, omitEmpty: false }),
   '?': Object.freeze({ pointer: false, omitEmpty: true }),
+  '?z': Object.freeze({ pointer: false, omitEmpty: true, omitZero: true }),
   '*?': NO_GO,
 };
 

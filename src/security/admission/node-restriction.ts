@@ -207,7 +207,7 @@ export function restrictNodeToken(
   const refuse: Refuse = (why) => forbidden({ group: '', resource: 'serviceaccounts' }, account, why);
   const node = nodeOf(user, refuse);
   if (node === undefined) return;
-  const bound = spec.boundObjectRef;
+  const bound = spec?.boundObjectRef;
   if (bound?.apiVersion !== 'v1' || bound.kind !== 'Pod' || !bound.name) {
     throw refuse('node requested token not bound to a pod');
   }

@@ -29,7 +29,7 @@ const NO_CLASS: Resolved = { name: '', value: 0, policy: 'PreemptLowerPriority' 
 
 const resolved = ({ metadata, value, preemptionPolicy }: PriorityClass): Resolved => ({
   name: metadata.name ?? '',
-  value,
+  value: value ?? 0,
   policy: (preemptionPolicy as Policy | undefined) ?? 'PreemptLowerPriority',
 });
 
@@ -44,7 +44,7 @@ function defaultClass(lookups: AdmissionLookups): PriorityClass | undefined {
   let lowest: PriorityClass | undefined;
   // Several defaults can come out of a merge: upstream takes the lowest.
   for (const item of lookups.list(GROUP, CLASSES) as readonly PriorityClass[]) {
-    if (item.globalDefault === true && (!lowest || item.value < lowest.value)) lowest = item;
+    if (item.globalDefault === true && (!lowest || (item.value ?? 0) < (lowest.value ?? 0))) lowest = item;
   }
   return lowest;
 }

@@ -68,7 +68,7 @@ export class TokenRequests {
     const account = lookups.get('', 'serviceaccounts', namespace, name);
     if (!account) throw notFound(SERVICE_ACCOUNTS, name);
     const spec = request.spec ?? {};
-    const audiences = (spec.audiences ?? []).length > 0 ? spec.audiences : [...this.options.audiences];
+    const audiences = spec.audiences?.length ? spec.audiences : [...this.options.audiences];
     const asked = spec.expirationSeconds ?? DEFAULT_SECONDS;
     const checked: TokenRequest = {
       ...request,
@@ -84,7 +84,7 @@ export class TokenRequests {
     const binding = bindingOf(lookups, namespace, name, spec.boundObjectRef);
     const warnings: string[] = [];
     const seconds = this.limited(asked, warnings);
-    checked.spec.expirationSeconds = seconds;
+    checked.spec = { ...checked.spec, expirationSeconds: seconds };
     const extend = this.isExtended(seconds, audiences, binding);
     const token = await issuer.issue(
       claimsOf({

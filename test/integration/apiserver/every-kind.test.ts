@@ -170,11 +170,15 @@ describe('every kind', function () {
       const names = resources
         .filter(({ group, version: of }) => !(group === 'autoscaling' && of === 'v1'))
         .map(({ resource, version: of, group }) => (group === '' ? resource : `${resource}.${of}.${group}`));
+      // Before 1.34, kubectl describes these through alpha and beta versions that Kubernetes no longer serves.
+      const described = names.filter(
+        (name) => version >= '1.34' || !/^(ipaddresses|servicecidrs|volumeattributes)/.test(name),
+      );
       for (const args of [
         ['get', names.join(',')],
         ['get', names.join(','), '-o', 'wide'],
         ['get', 'all', '-A'],
-        ['describe', names.join(',')],
+        ['describe', described.join(',')],
       ]) {
         const result = await cluster.kubectl(path, args);
         assert.equal(result.code, 0, `${args.join(' ')}: ${result.stderr}`);

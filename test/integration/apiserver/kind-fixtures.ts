@@ -25,6 +25,7 @@ const webhook = {
 const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
 const subjects = [{ kind: 'User', name: 'anna', apiGroup: 'rbac.authorization.k8s.io' }];
 const rules = [{ apiGroups: [''], resources: ['pods'], verbs: ['get'] }];
+const devices = { requests: [{ name: 'gpu', exactly: { deviceClassName: 'gpu' } }] };
 const conditions = [
   { type: 'Ready', status: 'True', reason: 'Because', message: 'm', lastTransitionTime: '2024-01-01T00:00:00Z' },
 ];
@@ -66,6 +67,16 @@ export const FIXTURES: Readonly<Record<string, KindFixture>> = {
   '/v1/secrets': { body: { stringData: { a: 'b' } } },
   '/v1/serviceaccounts': { body: { automountServiceAccountToken: false } },
   '/v1/services': { body: { spec: { selector: labels, ports: [{ port: 80 }] } }, status: { conditions } },
+  'admissionregistration.k8s.io/v1/mutatingadmissionpolicies': {
+    body: {
+      spec: {
+        matchConstraints: { resourceRules: [{ ...rule, apiGroups: ['none.example.com'] }] },
+        reinvocationPolicy: 'Never',
+        mutations: [{ patchType: 'JSONPatch', jsonPatch: { expression: '[]' } }],
+      },
+    },
+  },
+  'admissionregistration.k8s.io/v1/mutatingadmissionpolicybindings': { body: { spec: { policyName: 'p' } } },
   'admissionregistration.k8s.io/v1/mutatingwebhookconfigurations': { body: { webhooks: [webhook] } },
   'admissionregistration.k8s.io/v1/validatingadmissionpolicies': {
     body: {
@@ -168,7 +179,12 @@ export const FIXTURES: Readonly<Record<string, KindFixture>> = {
     body: { spec: { defaultBackend: { service: { name: 'web', port: { number: 80 } } } } },
     status: { loadBalancer: { ingress: [{ ip: '10.1.1.1' }] } },
   },
+  'networking.k8s.io/v1/ipaddresses': {
+    name: '192.0.2.7',
+    body: { spec: { parentRef: { resource: 'services', namespace: 'default', name: 'web' } } },
+  },
   'networking.k8s.io/v1/networkpolicies': { body: { spec: { podSelector: selector } } },
+  'networking.k8s.io/v1/servicecidrs': { body: { spec: { cidrs: ['198.51.100.0/28'] } }, status: { conditions } },
   'node.k8s.io/v1/runtimeclasses': { body: { handler: 'runc' } },
   'policy/v1/poddisruptionbudgets': {
     body: { spec: { minAvailable: 1, selector } },
@@ -182,6 +198,19 @@ export const FIXTURES: Readonly<Record<string, KindFixture>> = {
     body: { roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'r' }, subjects },
   },
   'rbac.authorization.k8s.io/v1/roles': { body: { rules } },
+  'resource.k8s.io/v1/deviceclasses': { body: { spec: { selectors: [{ cel: { expression: 'true' } }] } } },
+  'resource.k8s.io/v1/resourceclaims': { body: { spec: { devices } } },
+  'resource.k8s.io/v1/resourceclaimtemplates': { body: { spec: { spec: { devices } } } },
+  'resource.k8s.io/v1/resourceslices': {
+    body: {
+      spec: {
+        driver: 'd.example.com',
+        nodeName: 'n',
+        pool: { name: 'n', generation: 1, resourceSliceCount: 1 },
+        devices: [{ name: 'gpu-0' }],
+      },
+    },
+  },
   'scheduling.k8s.io/v1/priorityclasses': { body: { value: 1000 } },
   'storage.k8s.io/v1/csidrivers': { body: { spec: { attachRequired: false } } },
   'storage.k8s.io/v1/csinodes': { body: { spec: { drivers: [{ name: 'd.example.com', nodeID: 'n' }] } } },
@@ -191,4 +220,5 @@ export const FIXTURES: Readonly<Record<string, KindFixture>> = {
     body: { spec: { attacher: 'd.example.com', nodeName: 'n', source: { persistentVolumeName: 'pv' } } },
     status: { attached: true },
   },
+  'storage.k8s.io/v1/volumeattributesclasses': { body: { driverName: 'd.example.com', parameters: { iops: '100' } } },
 };

@@ -224,7 +224,7 @@ export class ProxyBench {
         endpoints: names.includes(pod) ? [{ addresses: ['127.0.0.1'], conditions: { ready: true } }] : [],
       };
       const present = client.all<EndpointSlice>(ENDPOINTSLICES).find((one) => one.metadata.name === `${name}-${i}`);
-      if (present) await client.update<EndpointSlice>(ENDPOINTSLICES, { ...present, endpoints: slice.endpoints });
+      if (present) await client.update<EndpointSlice>(ENDPOINTSLICES, { ...present, endpoints: slice.endpoints ?? [] });
       else await client.create<EndpointSlice>(ENDPOINTSLICES, slice);
     }
   }

@@ -127,7 +127,7 @@ describe('Ingresses by HAProxy', function () {
     await bench.service('half', ['a1']);
     const [slice] = bench.client
       .all<EndpointSlice>(ENDPOINTSLICES)
-      .filter(({ metadata, endpoints }) => metadata.name?.startsWith('half-') && endpoints.length === 0);
+      .filter(({ metadata, endpoints = [] }) => metadata.name?.startsWith('half-') && endpoints.length === 0);
     assert.ok(slice);
     const ports = [{ name: 'http', port: await freePort() }];
     const endpoints = [{ addresses: ['127.0.0.1'], conditions: { ready: true } }];

@@ -208,7 +208,7 @@ export const CONFIGURATION_COLUMNS: Readonly<Record<string, readonly Column[]>> 
   'rbac.authorization.k8s.io/clusterroles': [CREATED],
   'rbac.authorization.k8s.io/roles': [CREATED],
   'scheduling.k8s.io/priorityclasses': [
-    col<scheduling.PriorityClass>('Value', ({ value }) => value, int),
+    col<scheduling.PriorityClass>('Value', ({ value = 0 }) => value, int),
     col<scheduling.PriorityClass>('Global-Default', ({ globalDefault }) => globalDefault === true, bool),
     AGE,
     col<scheduling.PriorityClass>('PreemptionPolicy', ({ preemptionPolicy }) => preemptionPolicy ?? ''),

@@ -194,7 +194,7 @@ function spendBudget(context: WriteContext, pod: Pod): void {
   if (context.request.dryRun || !status) return;
   const at = rfc3339(context.transaction.nowMs);
   const disruptedPods = { ...status.disruptedPods, [pod.metadata?.name ?? '']: at };
-  const disruptionsAllowed = status.disruptionsAllowed - 1;
+  const disruptionsAllowed = (status.disruptionsAllowed ?? 0) - 1;
   const next = { ...budget, status: { ...status, disruptionsAllowed, disruptedPods } };
   if (disruptionsAllowed === 0) next.status.conditions = insufficient(budget, at);
   context.transaction.put(

@@ -166,7 +166,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
 /** Names of the nodes with a ready endpoint of each Service, and of those with one that has IPv6. */
 function readyNodes(slices: readonly EndpointSlice[], wanted: ReadonlySet<string>): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
-  for (const { metadata, endpoints, addressType } of slices) {
+  for (const { metadata, endpoints = [], addressType } of slices) {
     const key = `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME]}`;
     if (!wanted.has(key)) continue;
     const ready = endpoints.flatMap(({ nodeName, conditions }) =>

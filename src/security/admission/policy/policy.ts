@@ -131,7 +131,8 @@ export function compilePolicy(
 }
 
 function compileBinding(object: KubeObject): CompiledBinding {
-  const { spec = {}, metadata } = object as ValidatingAdmissionPolicyBinding;
+  const { metadata } = object;
+  const spec = (object.spec ?? {}) as Partial<ValidatingAdmissionPolicyBinding['spec']>;
   return {
     name: metadata.name ?? '',
     policyName: spec.policyName ?? '',

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
+import { FEATURE_GATES } from '../../../../src/api/features/gates.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { KindRegistry } from '../../../../src/api/schema/registry.js';
+import { dropDisabledFields } from '../../../../src/api/strategy/disabled-fields.js';
 import { prepareForCreate, prepareForUpdate } from '../../../../src/api/strategy/strategy.js';
 
 const registry = KindRegistry.load();
+registry.serve(32);
 const infoOf = (group: string, kind: string) => {
   const info = registry.byKind(group, 'v1', kind);
   assert.ok(info);
@@ -17,6 +20,7 @@ const updated = (group: string, kind: string, spec: object, old: object) =>
 
 const later = {
   hostUsers: false,
+  hostnameOverride: 'h',
   resources: { limits: { cpu: '100m' } },
   resourceClaims: [{ name: 'gpu' }],
   securityContext: { runAsUser: 1, supplementalGroupsPolicy: 'Strict', seLinuxChangePolicy: 'Recursive' },
@@ -40,7 +44,24 @@ const now = {
   volumes: [{ name: 'all', projected: { sources: [{}, { secret: { name: 's' } }] } }],
 };
 
-describe('fields of features that are off', () => {
+describe('feature gates', () => {
+  it('name fields that exist', () => {
+    for (const name of Object.values(FEATURE_GATES).flatMap(({ fields }): readonly string[] => fields)) {
+      const dot = name.lastIndexOf('.');
+      assert.ok(registry.compiler.schemas[`io.k8s.api.${name.slice(0, dot)}`]?.properties?.[name.slice(dot + 1)], name);
+    }
+  });
+
+  it('of 1.36 keep what is on by default and drop the rest', () => {
+    const info = KindRegistry.load().byKind('', 'v1', 'Pod');
+    assert.ok(info);
+    const pod = object({ ...later, schedulingGroup: { podGroupName: 'g' } });
+    dropDisabledFields(info, pod);
+    assert.deepEqual(pod.spec, { ...later, volumes: [later.volumes[0], ...now.volumes] });
+  });
+});
+
+describe('fields of features that are off in 1.32', () => {
   it('are dropped from pods and from templates', () => {
     assert.deepEqual(created('', 'Pod', later), now);
     const job = created('batch', 'CronJob', { jobTemplate: { spec: { template: { spec: later } } } });

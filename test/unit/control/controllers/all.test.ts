@@ -72,7 +72,7 @@ describe('all controllers together', () => {
     assert.deepEqual(names, ['default', 'kube-system', 'kube-public', 'kube-node-lease']);
     const slice = await h.client.get<EndpointSlice>(ENDPOINTSLICES, 'default', 'kubernetes');
     assert.deepEqual(
-      slice.endpoints.map(({ addresses }) => addresses[0]),
+      slice.endpoints?.map(({ addresses }) => addresses[0]),
       ['10.0.0.1', '10.0.0.2'],
     );
     assert.equal(
@@ -188,7 +188,7 @@ describe('all controllers together', () => {
       h.client
         .all<EndpointSlice>(ENDPOINTSLICES)
         .filter(({ metadata }) => metadata.labels?.['kubernetes.io/service-name'] === 'web')
-        .flatMap(({ endpoints }) => endpoints)
+        .flatMap(({ endpoints = [] }) => endpoints)
         .flatMap(({ addresses, conditions }) => (conditions?.ready ? addresses : []));
     assert.deepEqual(ready(), ['10.1.0.1', '10.1.0.2']);
     dead.add('n1');

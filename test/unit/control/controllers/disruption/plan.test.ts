@@ -47,8 +47,8 @@ describe('the plan of a disruption budget', () => {
       assert.deepEqual([expectedPods, desiredHealthy, currentHealthy, disruptionsAllowed], expected);
       assert.equal(status.observedGeneration, 3);
       const [condition] = status.conditions ?? [];
-      assert.equal(condition?.reason, disruptionsAllowed > 0 ? 'SufficientPods' : 'InsufficientPods');
-      assert.equal(condition?.status, disruptionsAllowed > 0 ? 'True' : 'False');
+      assert.equal(condition?.reason, disruptionsAllowed ? 'SufficientPods' : 'InsufficientPods');
+      assert.equal(condition?.status, disruptionsAllowed ? 'True' : 'False');
       assert.equal(condition?.observedGeneration, 3);
     });
   }

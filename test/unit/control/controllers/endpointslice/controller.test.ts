@@ -18,7 +18,7 @@ const service = (spec: Partial<Service['spec']> = {}): Service => ({
 });
 
 const slices = (h: Harness) => h.client.all<EndpointSlice>(ENDPOINTSLICES);
-const count = (h: Harness) => slices(h).map(({ endpoints }) => endpoints.length);
+const count = (h: Harness) => slices(h).map(({ endpoints = [] }) => endpoints.length);
 
 async function addPod(h: Harness, name: string, ip: string, ready = true): Promise<Pod> {
   const ports = [{ name: 'web', containerPort: 8080 }];
@@ -76,7 +76,7 @@ describe('endpoints of Services', () => {
     await addPod(h, 'b', '10.1.0.2', false);
     await h.client.delete(PODS, 'ns', 'a');
     await h.clock.advance(50);
-    const conditions = new Map(slices(h)[0]?.endpoints.map((e) => [e.targetRef?.name, e.conditions]));
+    const conditions = new Map(slices(h)[0]?.endpoints?.map((e) => [e.targetRef?.name, e.conditions]));
     assert.deepEqual(conditions.get('a'), { ready: false, serving: true, terminating: true });
     assert.deepEqual(conditions.get('b'), { ready: false, serving: false, terminating: false });
     const endpoints = await h.client.get<Endpoints>(ENDPOINTS, 'ns', 'web');
