@@ -2,12 +2,13 @@
  * Type checks an expression and turns it into closures, in one pass. A wrong subexpression has the type `error`, which fits
  * everywhere, so that one mistake gives one issue.
  */
+import { buildList, buildMap, buildStruct } from './aggregates.js';
 import { optionalOfValue, optionalField, elementOf, logicalCode, dispatch } from './code.js';
 import { fieldOf, type Builder, type Code, type Scope, type Typed } from './builder.js';
 import type { Evaluation } from './evaluation.js';
 import type { FunctionRegistry, Overload } from './functions.js';
 import { buildMacro } from './macros.js';
-import type { Expr, Issue } from './syntax.js';
+import { qualifiedName, type Expr, type Issue } from './syntax.js';
 import {
   assignable,
   BOOL,
@@ -18,8 +19,6 @@ import {
   formatType,
   INT,
   join,
-  listOf,
-  mapOf,
   NULL,
   optionalOf,
   STRING,
@@ -28,18 +27,10 @@ import {
   UINT,
   type Bindings,
   type CelType,
+  type ObjectType,
   fieldNameIn,
 } from './types.js';
-import {
-  CelError,
-  CelList,
-  CelOptional,
-  CelTypeValue,
-  CelUint,
-  LiteralMap,
-  parseDuration,
-  parseTimestamp,
-} from './values.js';
+import { CelError, CelList, CelOptional, CelTypeValue, CelUint, parseDuration, parseTimestamp } from './values.js';
 import { compilePattern } from './library/regex.js';
 import { numeric } from './equality.js';
 
@@ -59,6 +50,7 @@ const TYPE_NAMES = new Set([
   'google.protobuf.Duration',
   'kubernetes.URL',
   'kubernetes.Quantity',
+  'kubernetes.Semver',
   'net.IP',
   'net.CIDR',
 ]);
@@ -75,6 +67,8 @@ export class Compiler implements Builder {
     private readonly variables: ReadonlyMap<string, CelType>,
     /** Told the type of every subexpression. */
     private readonly types?: Map<Expr, CelType>,
+    /** The types of objects that expressions may build. */
+    private readonly structs?: (name: string) => ObjectType | undefined,
   ) {}
 
   fail(at: number, message: string): Typed {
@@ -101,9 +95,11 @@ export class Compiler implements Builder {
       case 'call':
         return this.call(expr, scope);
       case 'list':
-        return this.list(expr, scope);
+        return buildList(this, expr, scope, this.mixed);
       case 'map':
-        return this.map(expr, scope);
+        return buildMap(this, expr, scope, this.mixed);
+      case 'struct':
+        return buildStruct(this, expr, scope, this.structs?.(expr.name));
       case 'and':
       case 'or':
         return this.logical(expr, scope);
@@ -193,6 +189,7 @@ export class Compiler implements Builder {
     if (type.kind === 'dyn' || type.kind === 'error' || type.kind === 'param') return DYN;
     if (type.kind === 'map') return type.value;
     if (type.kind === 'object') {
+      if (type.open) return DYN;
       return type.fields.get(fieldNameIn(type, field))?.type ?? this.fail(at, `undefined field '${field}'`).type;
     }
     return this.fail(at, `type '${formatType(type)}' does not support field selection`).type;
@@ -309,59 +306,6 @@ export class Compiler implements Builder {
     if (wrong) this.fail(at, `invalid ${name} argument`);
   }
 
-  private list({ items }: Expr & { kind: 'list' }, scope: Scope | undefined): Typed {
-    const built = items.map((item) => this.build(item, scope));
-    const type = this.common(items, built);
-    const codes = built.map(({ code }) => code);
-    return {
-      type: listOf(type),
-      code: (evaluation) => {
-        evaluation.spend(10 + codes.length * 0.1);
-        return new CelList(codes.map((code) => code(evaluation)));
-      },
-    };
-  }
-
-  /** The one type of all items: lists and maps may not mix. */
-  private common(exprs: readonly Expr[], built: readonly Typed[]): CelType {
-    let type: CelType | undefined;
-    for (const [i, item] of built.entries()) {
-      const joined: CelType | undefined =
-        type === undefined ? item.type : (join(type, item.type) ?? (this.mixed ? DYN : undefined));
-      if (joined === undefined) {
-        const message = `expected type '${formatType(type ?? DYN)}' but found '${formatType(item.type)}'`;
-        return this.fail(exprs[i]?.at ?? 0, message).type;
-      }
-      type = joined;
-    }
-    return type ?? { kind: 'param', name: 'T' };
-  }
-
-  private map({ entries }: Expr & { kind: 'map' }, scope: Scope | undefined): Typed {
-    const keys = entries.map(([key]) => this.build(key, scope));
-    const values = entries.map(([, value]) => this.build(value, scope));
-    const keyType = this.common(
-      entries.map(([key]) => key),
-      keys,
-    );
-    const valueType = this.common(
-      entries.map(([, value]) => value),
-      values,
-    );
-    return {
-      type: mapOf(keyType, valueType),
-      code: (evaluation) => {
-        evaluation.spend(30 + keys.length * 0.1);
-        const map = new LiteralMap();
-        for (const [i, key] of keys.entries()) {
-          const name = key.code(evaluation);
-          if (!map.add(name, values[i]?.code(evaluation))) throw new CelError(`Failed with repeated key`);
-        }
-        return map;
-      },
-    };
-  }
-
   /** Whether the expression may be a truth value; tells of it otherwise. */
   requireBool(expr: Expr, { type }: Typed): void {
     if (['bool', 'dyn', 'error', 'param'].includes(type.kind)) return;
@@ -399,14 +343,6 @@ function typeValue(name: string): Typed | undefined {
   if (!TYPE_NAMES.has(name)) return undefined;
   const value = new CelTypeValue(name);
   return { type: TYPE, code: () => value };
-}
-
-/** `a.b.c` of plain selections. */
-function qualifiedName(expr: Expr): string | undefined {
-  if (expr.kind === 'ident') return expr.name;
-  if (expr.kind !== 'select' || expr.optional) return undefined;
-  const head = qualifiedName(expr.operand);
-  return head === undefined ? undefined : `${head}.${expr.field}`;
 }
 
 function isPattern(pattern: string): boolean {

@@ -8,13 +8,14 @@ import {
   MOST,
   SCALARS,
   sizeOf,
+  sortCost,
   type Estimate,
   type Place,
   type Size,
 } from './cost-functions.js';
 import type { SizedType } from './cost-sizes.js';
 import type { FunctionRegistry, Overload } from './functions.js';
-import type { Expr } from './syntax.js';
+import { childrenOf, type Expr } from './syntax.js';
 import { assignable, DYN, type CelType } from './types.js';
 import type { Value } from './values.js';
 
@@ -35,6 +36,7 @@ interface Loop {
 
 const LIST = 10;
 const MAP = 30;
+const STRUCT = 40;
 
 /** By macro; the accumulator is read in every step, and `@not_strictly_false` is asked where the loop may end early. */
 const LOOPS: Readonly<Record<string, Loop>> = {
@@ -96,14 +98,16 @@ class CostEstimator {
       }
       case 'list':
         return {
-          cost: this.sum(expr.items, scope) + LIST,
+          cost: this.sum(childrenOf(expr), scope) + LIST,
           type,
           size: { min: expr.items.length, max: expr.items.length },
         };
       case 'map': {
         const { length } = expr.entries;
-        return { cost: this.sum(expr.entries.flat(), scope) + MAP, type, size: { min: length, max: length } };
+        return { cost: this.sum(childrenOf(expr), scope) + MAP, type, size: { min: length, max: length } };
       }
+      case 'struct':
+        return { cost: this.sum(childrenOf(expr), scope) + STRUCT, type };
       case 'and':
       case 'or':
         return { cost: this.sum([expr.left, expr.right], scope), type };
@@ -147,6 +151,11 @@ class CostEstimator {
       const body = this.visit(second, { name: first.name, value: { place: this.root ?? null }, outer: scope });
       // The operand is asked whether it has a value, and then for it.
       return { cost: bounded(2 * operand.cost + body.cost + LIST + (name === 'optMap' ? 3 : 2)), type };
+    }
+    if (name === 'sortBy') {
+      // The list is bound to a name, mapped to its keys, and sorted by them.
+      const keys = this.loop(expr, { init: 2 * LIST + 1, step: LIST + 2, result: 2 }, target, type, scope);
+      return { ...keys, cost: bounded(keys.cost + sortCost(sizeOf(keys).max, second && this.types.get(second))) };
     }
     const loop = LOOPS[name];
     return loop && this.loop(expr, loop, target, type, scope);

@@ -44,6 +44,8 @@ export interface CallEstimate {
 export const MOST = 2 ** 64;
 const PER_BYTE = 0.1;
 const PER_PATTERN_BYTE = 0.25;
+/** A call, and the list that it makes. */
+const NEW_LIST = 11;
 /** Longest pattern of a named format. */
 const FORMAT_PATTERN_BYTES = 128;
 /** Comparing two addresses of 16 bytes. */
@@ -167,6 +169,29 @@ const pairs =
   (factor: number): Rule =>
   ({ args: [a, b] }) => ({ cost: bounded(times(lengthOf(a).max, lengthOf(b).max) * factor + 1) });
 
+/** A call that makes a list of so many items, at `factor` steps for each. */
+const allocating = (max: number, factor = 1): CallEstimate => ({
+  cost: bounded(steps(max, factor) + NEW_LIST),
+  size: { min: 0, max },
+});
+
+const literalCount = (expr: Expr | undefined, otherwise: number): number =>
+  expr?.kind === 'literal' && typeof expr.value === 'bigint' ? Math.max(0, Number(expr.value)) : otherwise;
+
+/** Every item may be compared with every other. */
+export const sortCost = (count: number, key: CelType | undefined): number =>
+  allocating(times(count, count), key?.kind === 'string' || key?.kind === 'bytes' ? 2 + PER_BYTE : 2).cost;
+
+const allPairs =
+  (keyOf: (list: Estimate) => CelType | undefined): Rule =>
+  ({ target }) => {
+    const { max } = lengthOf(target);
+    return { cost: sortCost(max, target && keyOf(target)), size: { min: 0, max } };
+  };
+
+const slice: Rule = ({ target, exprs: [start, end] }) =>
+  allocating(Math.max(0, literalCount(end, lengthOf(target).max) - literalCount(start, 0)));
+
 const RULES: Readonly<Record<string, Rule>> = {
   '_==_': equal,
   '_!=_': equal,
@@ -195,6 +220,14 @@ const RULES: Readonly<Record<string, Rule>> = {
   replace,
   split,
   join,
+  slice,
+  reverse: ({ target }) => allocating(lengthOf(target).max),
+  flatten: ({ target, exprs: [depth] }) => allocating(lengthOf(target).max, depth ? literalCount(depth, MOST) : 1),
+  distinct: allPairs(() => undefined),
+  sort: allPairs((list) => itemOf(list)?.type),
+  'lists.range': ({ exprs: [count] }) => allocating(literalCount(count, MOST)),
+  semver: ofArgument,
+  isSemver: ofArgument,
   format: ({ target }) => walk(target),
   'sets.contains': pairs(1),
   'sets.intersects': pairs(1),

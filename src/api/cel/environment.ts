@@ -3,9 +3,10 @@ import { Compiler } from './compiler.js';
 import { estimateCost } from './cost-estimate.js';
 import type { SizedType } from './cost-sizes.js';
 import { CelCostError, CostBudget, Evaluation } from './evaluation.js';
+import type { FunctionRegistry } from './functions.js';
 import { kubernetesFunctions } from './library/index.js';
 import { parseExpression, type Expr, type Issue } from './syntax.js';
-import { assignable, formatType, type CelType } from './types.js';
+import { assignable, formatType, type CelType, type ObjectType } from './types.js';
 import { CelError, type Value } from './values.js';
 
 /** A value, or why there is none. `costExceeded` tells a run that was cut off. */
@@ -29,6 +30,10 @@ export interface CompileOptions {
   readonly variables: ReadonlyMap<string, CelType>;
   /** Types that the result may have; any unless given. `dyn` results pass and are checked when they are there. */
   readonly results?: readonly CelType[];
+  /** Kubernetes' base library unless given. */
+  readonly functions?: FunctionRegistry;
+  /** The types of objects that the expression may build; none unless given. */
+  readonly structs?: (name: string) => ObjectType | undefined;
 }
 
 /** Issues that one expression shows at most. */
@@ -47,10 +52,13 @@ export function compile(expression: string, options: CompileOptions): CompileRes
   }
 }
 
-function compileExpression(expression: string, { variables, results }: CompileOptions): CompileResult {
+function compileExpression(
+  expression: string,
+  { variables, results, functions = kubernetesFunctions(), structs }: CompileOptions,
+): CompileResult {
   const parsed = parseExpression(expression);
   if ('issue' in parsed) return failed(expression, [parsed.issue]);
-  const compiler = new Compiler(kubernetesFunctions(), variables);
+  const compiler = new Compiler(functions, variables, undefined, structs);
   const { type, code } = compiler.build(parsed.expr, undefined);
   if (compiler.issues.length > 0) return failed(expression, compiler.issues);
   if (results !== undefined && !results.some((expected) => fits(expected, type))) {
@@ -84,13 +92,14 @@ export function maxCost(
   expression: string,
   variables: ReadonlyMap<string, CelType>,
   size: SizedType | undefined,
+  functions: FunctionRegistry = kubernetesFunctions(),
 ): number {
   const parsed = parseExpression(expression);
   if ('issue' in parsed) return 0;
   const types = new Map<Expr, CelType>();
   try {
-    new Compiler(kubernetesFunctions(), variables, types).build(parsed.expr, undefined);
-    return estimateCost(parsed.expr, types, kubernetesFunctions(), size);
+    new Compiler(functions, variables, types).build(parsed.expr, undefined);
+    return estimateCost(parsed.expr, types, functions, size);
   } catch (error) {
     // As `compile` takes what is nested too deep.
     if (error instanceof RangeError) return 0;

@@ -49,7 +49,7 @@ export function equal(a: Value, b: Value, meter?: Meter): boolean {
 
 function objectsEqual(a: CelObject, b: CelObject, meter: Meter | undefined): boolean {
   if (a.raw === b.raw) return true;
-  for (const name of a.type.fields.keys()) {
+  for (const name of a.type.open ? Object.keys({ ...a.raw, ...b.raw }) : a.type.fields.keys()) {
     const left = a.find(name);
     const right = b.find(name);
     if (left === undefined || right === undefined ? left !== right : !equal(left, right, meter)) return false;

@@ -1,6 +1,7 @@
 /** Macros: `has`, comprehensions over one or two variables, `cel.bind` and those of optional values. */
 import { fieldOf, isSwallowable, type Builder, type Code, type Scope, type Typed } from './builder.js';
 import type { Evaluation } from './evaluation.js';
+import { SORTABLE, sortedBy } from './library/list-extensions.js';
 import type { Expr } from './syntax.js';
 import { BOOL, DYN, ERROR, formatType, INT, listOf, mapOf, optionalOf, type CelType, fieldNameIn } from './types.js';
 import { CelError, CelList, CelOptional, isMap, LiteralMap, type Value } from './values.js';
@@ -31,6 +32,8 @@ export function buildMacro(compiler: Builder, call: Call, scope: Scope | undefin
     case 'transformMap':
     case 'transformMapEntry':
       return two || args.length === 4 ? transform(compiler, call, scope, name) : undefined;
+    case 'sortBy':
+      return args.length === 2 ? sortBy(compiler, call, scope) : undefined;
     case 'optMap':
     case 'optFlatMap':
       return args.length === 2 ? optionalMap(compiler, call, scope, name === 'optFlatMap') : undefined;
@@ -196,6 +199,30 @@ function filter(compiler: Builder, call: Call, outer: Scope | undefined): Typed 
       return true;
     });
     return new CelList(kept);
+  };
+  return { type: listOf(over.itemType), code };
+}
+
+function sortBy(compiler: Builder, call: Call, outer: Scope | undefined): Typed {
+  const over = loop(compiler, call, outer, false);
+  const body = call.args[1];
+  if (!over || !body) return NOTHING;
+  const key = compiler.build(body, over.scope);
+  if (![...SORTABLE, 'dyn', 'param', 'error'].includes(key.type.kind)) {
+    return compiler.fail(
+      call.at,
+      `found no matching overload for 'sortBy' with keys of type '${formatType(key.type)}'`,
+    );
+  }
+  const code: Code = (evaluation) => {
+    const items: Value[] = [];
+    const keys: Value[] = [];
+    over.each(evaluation, (item) => {
+      items.push(item);
+      keys.push(key.code(evaluation));
+      return true;
+    });
+    return sortedBy(items, keys, evaluation);
   };
   return { type: listOf(over.itemType), code };
 }

@@ -5,26 +5,9 @@
 import { compile, type CompileResult, type EvaluationResult } from './environment.js';
 import type { CostBudget } from './evaluation.js';
 import { AuthorizerValue, ResourceCheck, type AuthorizerFunction } from './library/authorizer.js';
-import {
-  BOOL,
-  DYN,
-  LIST_OF_DYN,
-  listOf,
-  mapOf,
-  STRING,
-  type CelType,
-  type ObjectField,
-  type ObjectType,
-} from './types.js';
+import { mutationOptions } from './mutations.js';
+import { BOOL, DYN, LIST_OF_DYN, listOf, mapOf, objectType, STRING, type CelType, type ObjectField } from './types.js';
 import { CelError, CelObject, fromAnyJson, fromJson, type Value } from './values.js';
-
-const objectType = (name: string, fields: Readonly<Record<string, CelType>>): ObjectType => ({
-  kind: 'object',
-  name,
-  fields: new Map(
-    Object.entries(fields).map(([property, type]): [string, ObjectField] => [property, { property, type }]),
-  ),
-});
 
 const KIND = objectType('kubernetes.GroupVersionKind', { group: STRING, version: STRING, kind: STRING });
 const RESOURCE = objectType('kubernetes.GroupVersionResource', { group: STRING, version: STRING, resource: STRING });
@@ -73,6 +56,8 @@ export interface PolicyVariables {
   /** `namespaceObject`, which match conditions of webhooks do not have. */
   readonly namespaceObject: boolean;
   readonly params: boolean;
+  /** `Object{…}`, `JSONPatch{…}` and `jsonpatch.escapeKey`. */
+  readonly mutations?: boolean;
   /** The type of `object` and `oldObject`; anything unless it is checked for a kind. */
   readonly object?: CelType;
   /** Types of the policy's own variables. */
@@ -108,7 +93,11 @@ export function compilePolicyExpression(
   const types = declared(available);
   const { text, used } = withRequestResource(expression);
   if (used) types.set(REQUEST_RESOURCE, { kind: 'opaque', name: 'kubernetes.authorization.ResourceCheck' });
-  return compile(text, { variables: types, ...(results ? { results } : {}) });
+  return compile(text, {
+    variables: types,
+    ...(available.mutations ? mutationOptions() : {}),
+    ...(results ? { results } : {}),
+  });
 }
 
 const REQUEST_RESOURCE = 'authorizer_requestResource';

@@ -4,7 +4,7 @@
 import { mostIn, sizedTypeOf, type BoundedSchema } from './cost-sizes.js';
 import { compile, maxCost, type EvaluationResult } from './environment.js';
 import type { CostBudget } from './evaluation.js';
-import { parseExpression, type Expr } from './syntax.js';
+import { hasPart } from './syntax.js';
 import { typeOfSchema, type StructuralSchema } from './schema-types.js';
 import { BOOL, optionalOf, STRING, type CelType } from './types.js';
 import { CelOptional, fromJson } from './values.js';
@@ -59,36 +59,8 @@ export function mostValues(schema: BoundedSchema, isResourceRoot: boolean): numb
 }
 
 /** Whether the expression mentions the name outside of fields; false for what cannot be parsed. */
-export function mentions(expression: string, name: string): boolean {
-  const parsed = parseExpression(expression);
-  return 'expr' in parsed && mentionsIn(parsed.expr, name);
-}
-
-function mentionsIn(expr: Expr, name: string): boolean {
-  const any = (...parts: readonly (Expr | undefined)[]) =>
-    parts.some((part) => part !== undefined && mentionsIn(part, name));
-  switch (expr.kind) {
-    case 'ident':
-      return expr.name === name;
-    case 'literal':
-      return false;
-    case 'select':
-      return any(expr.operand);
-    case 'index':
-      return any(expr.operand, expr.index);
-    case 'call':
-      return any(expr.target, ...expr.args);
-    case 'list':
-      return any(...expr.items);
-    case 'map':
-      return expr.entries.some((entry) => any(...entry));
-    case 'and':
-    case 'or':
-      return any(expr.left, expr.right);
-    case 'ternary':
-      return any(expr.test, expr.yes, expr.no);
-  }
-}
+export const mentions = (expression: string, name: string): boolean =>
+  hasPart(expression, (part) => part.kind === 'ident' && part.name === name);
 
 export function compileRule(expression: string, schema: StructuralSchema, options: RuleOptions = {}): RuleCompilation {
   const type = ruleType(schema, options.isResourceRoot ?? false);

@@ -8,6 +8,8 @@ export interface ObjectType {
   readonly name: string;
   /** By the name that expressions use (escaped). */
   readonly fields: ReadonlyMap<string, ObjectField>;
+  /** Takes any field, of the type dyn. */
+  readonly open?: true;
 }
 
 export interface ObjectField {
@@ -53,6 +55,14 @@ export const listOf = (element: CelType): CelType => ({ kind: 'list', element })
 export const mapOf = (key: CelType, value: CelType): CelType => ({ kind: 'map', key, value });
 export const optionalOf = (element: CelType): CelType => ({ kind: 'optional', element });
 export const LIST_OF_DYN = listOf(DYN);
+
+export const objectType = (name: string, fields: Readonly<Record<string, CelType>>): ObjectType => ({
+  kind: 'object',
+  name,
+  fields: new Map(
+    Object.entries(fields).map(([property, type]): [string, ObjectField] => [property, { property, type }]),
+  ),
+});
 
 const SIMPLE = new Map<string, CelType>(
   [DYN, BOOL, INT, UINT, DOUBLE, STRING, BYTES, NULL, TYPE, TIMESTAMP, DURATION].map((type) => [type.kind, type]),

@@ -141,6 +141,13 @@ export class CelObject {
   }
 }
 
+/** An object that an expression has built: its fields are values already. */
+export class CelStruct extends CelObject {
+  override find(name: string): Value {
+    return Object.hasOwn(this.raw, name) ? this.raw[name] : undefined;
+  }
+}
+
 export const isMap = (value: Value): value is CelMap => value instanceof LiteralMap || value instanceof JsonMap;
 
 /** Numbers that are equal are one key whatever their type. Undefined for what cannot be a key. */

@@ -9,6 +9,9 @@ export interface AuthorizerCheck {
   readonly subresource: string;
   readonly namespace: string;
   readonly name: string;
+  /** As in a query. */
+  readonly fieldSelector?: string;
+  readonly labelSelector?: string;
   /** Set for a check of a path. */
   readonly path?: string;
   /** The check is about this service account and not about the user of the request. */
@@ -97,6 +100,8 @@ export const authorizerLibrary: FunctionTable = {
   [`${R}.subresource(string): ${R}`]: ([a, name]) => resource(a, { subresource: name as string }),
   [`${R}.namespace(string): ${R}`]: ([a, name]) => resource(a, { namespace: name as string }),
   [`${R}.name(string): ${R}`]: ([a, name]) => resource(a, { name: name as string }),
+  [`${R}.fieldSelector(string): ${R}`]: ([a, text]) => resource(a, { fieldSelector: text as string }),
+  [`${R}.labelSelector(string): ${R}`]: ([a, text]) => resource(a, { labelSelector: text as string }),
   [`${R}.check(string): ${D}`]: ([a, verb], evaluation) => (evaluation.spend(350_000), decide(a, verb)),
   [`${P}.check(string): ${D}`]: ([a, verb], evaluation) => (evaluation.spend(350_000), decide(a, verb)),
   [`${D}.allowed(): bool`]: ([a]) => decision(a).allowed,

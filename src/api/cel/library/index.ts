@@ -1,20 +1,25 @@
-/** All functions of Kubernetes 1.32's expression environments. */
-import { FunctionRegistry } from '../functions.js';
+/** All functions of Kubernetes 1.36's expression environments. */
+import { FunctionRegistry, type FunctionTable } from '../functions.js';
 import { authorizerLibrary } from './authorizer.js';
 import { formatLibrary } from './format.js';
+import { listExtensionsLibrary } from './list-extensions.js';
 import { listsLibrary, setsLibrary } from './lists.js';
 import { networkLibrary, urlLibrary } from './network.js';
 import { optionalsLibrary } from './optionals.js';
 import { quantityLibrary } from './quantity.js';
 import { regexLibrary } from './regex.js';
+import { semverLibrary } from './semver.js';
 import { standardLibrary } from './standard.js';
 import { stringsLibrary } from './strings.js';
 
 let registry: FunctionRegistry | undefined;
 
 /** Built on first use: most peers never meet an expression. */
-export function kubernetesFunctions(): FunctionRegistry {
-  registry ??= new FunctionRegistry([
+export const kubernetesFunctions = (): FunctionRegistry => (registry ??= kubernetesFunctionsWith([]));
+
+/** For an environment with functions of its own. */
+export function kubernetesFunctionsWith(more: readonly FunctionTable[]): FunctionRegistry {
+  return new FunctionRegistry([
     ...standardLibrary,
     stringsLibrary,
     regexLibrary,
@@ -26,6 +31,8 @@ export function kubernetesFunctions(): FunctionRegistry {
     urlLibrary,
     formatLibrary,
     authorizerLibrary,
+    listExtensionsLibrary,
+    semverLibrary,
+    ...more,
   ]);
-  return registry;
 }

@@ -6,7 +6,7 @@ import { CelDuration, CelError, CelUint, type CelList, type Value } from '../val
 import { int, noOverload } from './standard.js';
 
 /** Comparing texts takes time by their length. */
-function order(a: Value, b: Value, evaluation: Evaluation): number {
+export function order(a: Value, b: Value, evaluation: Evaluation): number {
   evaluation.spend(typeof a === 'string' ? 1 + a.length * 0.1 : 1);
   const result = compare(a, b);
   if (result === undefined) throw noOverload();

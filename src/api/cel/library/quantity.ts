@@ -17,7 +17,7 @@ class QuantityValue extends CelOpaque {
 }
 
 const of = (value: Value): Quantity => (value as QuantityValue).quantity;
-const wrap = (quantity: Quantity) => new QuantityValue(quantity);
+export const quantityValue = (quantity: Quantity): CelOpaque => new QuantityValue(quantity);
 
 function parse(text: string): Quantity {
   try {
@@ -48,7 +48,7 @@ function asInteger(quantity: Quantity): bigint {
 
 const Q = 'kubernetes.Quantity';
 export const quantityLibrary: FunctionTable = {
-  [`quantity(string): ${Q}`]: ([text]) => wrap(parse(text as string)),
+  [`quantity(string): ${Q}`]: ([text]) => quantityValue(parse(text as string)),
   'isQuantity(string): bool': ([text]) => isQuantity(text as string),
   [`${Q}.sign(): int`]: ([a]) => (of(a).nano > 0n ? 1n : of(a).nano < 0n ? -1n : 0n),
   [`${Q}.isInteger(): bool`]: ([a]) => isInteger(of(a)),
@@ -57,8 +57,8 @@ export const quantityLibrary: FunctionTable = {
   [`${Q}.isGreaterThan(${Q}): bool`]: ([a, b]) => of(a).compare(of(b)) > 0,
   [`${Q}.isLessThan(${Q}): bool`]: ([a, b]) => of(a).compare(of(b)) < 0,
   [`${Q}.compareTo(${Q}): int`]: ([a, b]) => BigInt(of(a).compare(of(b))),
-  [`${Q}.add(${Q}): ${Q}`]: ([a, b]) => wrap(of(a).add(of(b))),
-  [`${Q}.add(int): ${Q}`]: ([a, b]) => wrap(of(a).add(Quantity.of(b as bigint))),
-  [`${Q}.sub(${Q}): ${Q}`]: ([a, b]) => wrap(of(a).sub(of(b))),
-  [`${Q}.sub(int): ${Q}`]: ([a, b]) => wrap(of(a).sub(Quantity.of(b as bigint))),
+  [`${Q}.add(${Q}): ${Q}`]: ([a, b]) => quantityValue(of(a).add(of(b))),
+  [`${Q}.add(int): ${Q}`]: ([a, b]) => quantityValue(of(a).add(Quantity.of(b as bigint))),
+  [`${Q}.sub(${Q}): ${Q}`]: ([a, b]) => quantityValue(of(a).sub(of(b))),
+  [`${Q}.sub(int): ${Q}`]: ([a, b]) => quantityValue(of(a).sub(Quantity.of(b as bigint))),
 };

@@ -17,6 +17,7 @@ import { WebhookConfigurations } from './configurations.js';
 import { createRehearsal } from './rehearsal.js';
 import { WebhookClient } from './webhook-client.js';
 import { equivalentsIn, inVersion, sentKind, subresourceView } from '../equivalents.js';
+import { requirementsOf } from '../http/access.js';
 import type { AdmissionSubject, WebhookWarnings } from './review.js';
 import { WebhookStage } from './webhook-stage.js';
 
@@ -120,6 +121,7 @@ export function decide(
 ): { allowed: boolean; reason: string } {
   const { serviceAccount, path, verb, group, resource, subresource, namespace, name } = check;
   const subject = serviceAccount === undefined ? user : serviceAccountSubject(serviceAccount);
+  const fieldSelector = check.fieldSelector ? requirementsOf(check.fieldSelector) : undefined;
   const { decision, reason } = authorizer.authorize({
     user: subject,
     verb,
@@ -130,6 +132,7 @@ export function decide(
     namespace,
     name,
     ...(path === undefined ? {} : { path }),
+    ...(fieldSelector ? { fieldSelector } : {}),
   });
   return { allowed: decision === 'allow', reason };
 }

@@ -123,6 +123,16 @@ describe('the estimated cost of rules', () => {
     assert.equal(costOf('has(self.a)', object({ a: text })()), 1);
   });
 
+  it('counts the list extensions and versions by the size of what they work on', () => {
+    const numbers = array(plain('integer'))(10);
+    assert.equal(costOf('self.reverse().size() > 0', numbers), 1 + (11 + 10) + 2);
+    assert.equal(costOf('self.slice(2, 5).all(x, true)', numbers), 1 + (11 + 3) + 3 * 3 + 1);
+    assert.equal(costOf('self.sort().size() > 0', numbers), 1 + (11 + 2 * 10 * 10) + 2);
+    assert.ok(costOf('self.sortBy(x, -x).size() > 0', array(plain('integer'))()) > LIMIT);
+    assert.ok(costOf('lists.range(self).size() > 0', plain('integer')) > LIMIT);
+    assert.equal(costOf('isSemver(self)', text(25)), 1 + 10);
+  });
+
   const schema = object({
     names: () => array(text(64))(256),
     sizes: () => array(plain('integer'))(8),
