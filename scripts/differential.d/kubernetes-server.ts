@@ -91,7 +91,7 @@ export async function startKubernetes(bin: string, port: number): Promise<Server
     'service-account-key-file': at('sa.key'),
     'service-account-signing-key-file': at('sa.key'),
     'service-account-issuer': 'https://kubernetes.default.svc.cluster.local',
-    'service-cluster-ip-range': '10.96.0.0/12',
+    'service-cluster-ip-range': '10.96.0.0/16',
     'allow-privileged': true,
     'default-not-ready-toleration-seconds': 5,
     'default-unreachable-toleration-seconds': 5,

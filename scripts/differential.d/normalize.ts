@@ -32,6 +32,21 @@ function normalizeMetadata(metadata: Doc, sent: string): void {
   metadata['managedFields'] = Object.fromEntries(entries);
 }
 
+/** What a role allows, however its rules are grouped and ordered: the verbs for each resource or path. */
+function permissionsOf(role: unknown): Doc {
+  const verbs = new Map<string, unknown[]>();
+  for (const rule of listAt(role, 'rules')) {
+    const names = listAt(rule, 'resourceNames').join();
+    const resources = listAt(rule, 'apiGroups').flatMap((group) =>
+      listAt(rule, 'resources').map((resource) => `${String(group)}/${String(resource)} ${names}`.trim()),
+    );
+    for (const target of [...resources, ...listAt(rule, 'nonResourceURLs').map(String)]) {
+      verbs.set(target, [...(verbs.get(target) ?? []), ...listAt(rule, 'verbs')]);
+    }
+  }
+  return Object.fromEntries([...verbs].map(([target, all]) => [target, [...new Set(all.map(String))].sort().join(' ')]));
+}
+
 function walk(value: unknown, sent: string): void {
   if (!isContainer(value)) return;
   if (isDoc(value['metadata']) && value['kind'] !== 'Status') normalizeMetadata(value['metadata'], sent);
@@ -46,6 +61,8 @@ export function normalize(answer: Answer, sent: string): Answer {
   }
   // Descriptions are each project's own text.
   for (const column of listAt(body, 'columnDefinitions').filter(isDoc)) delete column['description'];
+  const isDefault = textAt(body, 'metadata', 'labels', 'kubernetes.io/bootstrapping') === 'rbac-defaults';
+  if (isDefault && isDoc(body)) body['rules'] = permissionsOf(body);
   walk(body, sent);
   return { ...answer, body };
 }

@@ -10,7 +10,7 @@ import { isAccepted, judge, messageOf, type Verdict } from './verdict.js';
 export interface Disagreement extends Verdict {
   readonly group: string;
   readonly label: string;
-  readonly request?: Exchange['request'];
+  readonly request?: Exchange['request'] | undefined;
   readonly kubernetes: string;
   readonly skein: string;
 }
@@ -30,6 +30,9 @@ export async function startReplayServer(): Promise<Server> {
 const brief = (answer: Answer): string =>
   [answer.code, isAccepted(answer) ? '' : messageOf(answer).slice(0, 1500), ...answer.warnings].join(' ');
 
+/** Stands for the answer to a request that a scenario makes only of what the server has accepted or listed. */
+const NOT_SENT: Answer = { code: 404, body: { message: 'not sent' }, warnings: [] };
+
 const applies = (one: Intended, request: string): boolean => one.requests.test(request);
 
 export async function replay(server: Server, group: Group, recorded: readonly Recorded[]): Promise<Outcome> {
@@ -41,18 +44,15 @@ export async function replay(server: Server, group: Group, recorded: readonly Re
     const failure = { group: group.name, label: '', kubernetes: '', skein: String(error) };
     return { compared: 1, intended: 0, disagreements: [{ rank: 'e', cause: 'could not be sent', ...failure }] };
   }
-  const byLabel = new Map(recorded.map(({ label, answer }) => [label, answer]));
+  const byLabel = new Map(exchanges.map((exchange) => [exchange.label, exchange]));
   const known = new Set<string>();
   const disagreements: Disagreement[] = [];
-  let compared = 0;
   let intended = 0;
-  for (const { label, request, answer, ignore } of exchanges) {
-    const theirs = byLabel.get(label);
-    if (!theirs) continue;
-    compared++;
+  for (const { label, answer: theirs } of recorded) {
+    const { request, answer = NOT_SENT, ignore } = byLabel.get(label) ?? {};
     const exceptions = INTENDED.filter((one) => applies(one, `${group.name}: ${label}`));
     const ignores = (at: string) => ignore?.test(at) === true || exceptions.some(({ paths }) => paths?.test(at));
-    const found = judge(theirs, answer, { sent: json(request.body ?? ''), ignores, known });
+    const found = judge(theirs, answer, { sent: json(request?.body ?? ''), ignores, known });
     if (!found) continue;
     // The value of an expression comes back as the text of a refusal.
     const isValue =
@@ -64,5 +64,5 @@ export async function replay(server: Server, group: Group, recorded: readonly Re
     if (verdict.rank !== 'e' && exceptions.some(isIntended)) intended++;
     else disagreements.push({ ...verdict, group: group.name, label, request, ...both });
   }
-  return { compared, intended, disagreements };
+  return { compared: recorded.length, intended, disagreements };
 }

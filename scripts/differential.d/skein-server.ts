@@ -1,12 +1,23 @@
 /** skein's API server in this process, with a memory store and, like the recorded server, without controllers. */
-import { SERVICES } from '../../src/api/resource.js';
+import type { KubeObject } from '../../src/api/object.js';
+import { NAMESPACES, SERVICES } from '../../src/api/resource.js';
 import { PRIORITYCLASSES, SYSTEM_PRIORITY_CLASSES } from '../../src/control/controllers/bootstrap/priority-classes.js';
+import * as policy from '../../src/control/controllers/bootstrappolicy/policy.js';
 import { startCluster } from '../../test/integration/apiserver/cluster.js';
 import { connect, type Server } from './server.js';
 
 export async function startSkein(): Promise<Server> {
   const cluster = await startCluster();
   for (const priorityClass of SYSTEM_PRIORITY_CLASSES) await cluster.client.create(PRIORITYCLASSES, priorityClass);
+  await cluster.client.create(NAMESPACES, { metadata: { name: 'kube-public' } });
+  for (const [resource, objects] of [
+    [policy.CLUSTERROLES, policy.DEFAULT_POLICY.clusterRoles],
+    [policy.CLUSTERROLEBINDINGS, policy.DEFAULT_POLICY.clusterRoleBindings],
+    [policy.ROLES, policy.DEFAULT_POLICY.roles],
+    [policy.ROLEBINDINGS, policy.DEFAULT_POLICY.roleBindings],
+  ] as const) {
+    for (const object of objects) await cluster.client.create<KubeObject>(resource, structuredClone(object));
+  }
   const kubernetes = {
     metadata: { namespace: 'default', name: 'kubernetes' },
     spec: { clusterIP: '10.96.0.1', ports: [{ port: 443 }] },

@@ -59,11 +59,13 @@ kind(
   'Service',
   { spec: { ports: [{ port: 80 }] } },
   {
+    // Without a valid name, kube-apiserver tries every address of its range, until the request times out.
+    skip: /^metadata/,
     also: {
-      'metadata.name': ['1a'],
+      'metadata.name': ['1a', 'a.b', 'Bad_Name!', 'a'.repeat(64)],
       'spec.clusterIP': ['None', '10.96.7.7', '10.96.0.1', ...IPS],
       'spec.ipFamilies': [['IPv4', 'IPv6']],
-      'spec.trafficDistribution': ['PreferClose'],
+      'spec.trafficDistribution': ['PreferClose', 'PreferSameZone', 'PreferSameNode'],
       'metadata.annotations': [
         { 'service.kubernetes.io/topology-aware-hints': 'auto' },
         { 'service.beta.kubernetes.io/load-balancer-source-ranges': 'x' },
