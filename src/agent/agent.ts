@@ -235,6 +235,7 @@ async function assemble(
     address,
     ...mesh.services,
     replica,
+    api.release,
     search,
     gatekeeper,
     unlessRemoved(() => gate.isRevoked(peerId), config.dataDir),

@@ -29,6 +29,7 @@ import { handleJoin } from '../security/ca/join-server.js';
 import { createToken, parseToken } from '../security/ca/token.js';
 import type { ServiceAccounts } from '../security/serviceaccounts/service-accounts.js';
 import type { ObjectStore } from '../store/object-store.js';
+import { KubernetesRelease } from '../cluster/kubernetes-release.js';
 import { FIRST_FORMAT, FORMATS, formatRefusal } from '../store/formats.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { AgentBase } from './base.js';
@@ -69,6 +70,8 @@ export interface Api {
   readonly metricsApis: MetricsApis;
   /** What keeps the server's indexes current; to be started before it. */
   readonly followers: Service;
+  /** Follows the Kubernetes release that all peers have; to be started right after the store. */
+  readonly release: KubernetesRelease;
   /** A client whose writes are refused once the role has another holder. */
   clientFor(role: string, epoch: number): InProcessClient;
   /** The HTTPS server. `warnings` are added to those of `skein status`. */
@@ -114,8 +117,11 @@ export function createApi(
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));
   const resourceMetrics = new ResourceMetrics({ reads, clock, sampler });
   const figures = new ClusterMetrics(clock, replica, registry);
+  const { membership } = mesh;
+  const release = new KubernetesRelease({ log: base.log, kinds: registry, membership, store: replica, client });
   return {
     ...pipeline,
+    release,
     metricsApis: new MetricsApis({ ...pipeline, registry, resourceMetrics }),
     followers: audit
       ? new ServiceGroup('apiserver-parts', [pipeline.followers, audit.file], base.log)
@@ -141,6 +147,7 @@ export function createApi(
             enrolment,
             mesh,
             replica,
+            release,
             client,
             importImage,
             warnings,
@@ -177,7 +184,13 @@ export function fencedClients(
 ): Api['clientFor'] {
   const { reads } = pipeline;
   return (role, epoch) =>
-    new InProcessClient({ store: pipeline.admitting(fencedStore(store, { role, epoch })), reads, random, metrics });
+    new InProcessClient({
+      store: pipeline.admitting(fencedStore(store, { role, epoch })),
+      reads,
+      random,
+      metrics,
+      features: pipeline.client.features,
+    });
 }
 
 const samplerOptions = (config: AgentConfig): SamplerOptions => ({
@@ -195,6 +208,7 @@ function createExtension(
   { identity, ca, certificates }: Enrolment & { readonly certificates: Certificates },
   mesh: Mesh,
   replica: Replica,
+  release: KubernetesRelease,
   client: InProcessClient,
   importImage: (archive: Readable) => Promise<readonly string[]>,
   warnings: () => readonly string[],
@@ -228,15 +242,19 @@ function createExtension(
         ),
     unfit: (formats: VersionRange) =>
       formatRefusal({ formats: FORMATS, level: replica.level }, { formats, level: FIRST_FORMAT }),
+    outdated: (kubernetes: number | undefined) => release.joinRefusal(kubernetes),
     peers: () => membership.members().map(({ id, addresses }) => ({ id, addresses })),
   };
   return createAdminApi({
     caPem: identity.caCertPem,
-    status: () =>
-      describeStatus(clusterId, replica, mesh, clock.monotonicMs(), [
+    status: () => ({
+      ...describeStatus(clusterId, replica, mesh, clock.monotonicMs(), [
         ...storeWarnings(config.dataDir, replica),
         ...warnings(),
+        ...release.warnings(),
       ]),
+      kubernetes: release.state,
+    }),
     join: (body, witness) => handleJoin(joinDeps, body, witness),
     tokens: {
       create: async (ttlSeconds, witness) => {

@@ -13,6 +13,7 @@ import { loadIdentity, saveIdentity, type NodeIdentity } from '../security/ca/id
 import { join } from '../security/ca/join-client.js';
 import { issueMembership } from '../security/ca/join-server.js';
 import { parseToken } from '../security/ca/token.js';
+import { NEWEST_MINOR } from '../api/features/gates.js';
 import { FORMATS } from '../store/formats.js';
 import type { AgentConfig } from './config.js';
 import { NAME_TAKEN_FILE } from '../cluster/node-name-claim.js';
@@ -82,6 +83,7 @@ export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames
     peerId: keys.peerId,
     addresses: [...names.addresses, ...names.dnsNames],
     formats: FORMATS,
+    kubernetes: NEWEST_MINOR,
   });
   return finish(deps, config, joinedIdentity(keys, result), result.peers, false);
 }
@@ -123,7 +125,7 @@ async function comeBack(
   const ca = await ClusterCa.load(deps, renewed.caCertPem, renewed.caKeyPem);
   const { join: token } = config;
   const { nodeName, peerId } = renewed;
-  const joiner = { nodeName, peerId, addresses: names.addresses, formats: FORMATS };
+  const joiner = { nodeName, peerId, addresses: names.addresses, formats: FORMATS, kubernetes: NEWEST_MINOR };
   return {
     identity: renewed,
     ca,

@@ -2,6 +2,7 @@
  * All that a component sees of the cluster. Implemented in process by the API server (no HTTP, no copies: returned
  * objects are frozen and shared) and over HTTPS for the CLI and light nodes. Every method throws `ApiError`.
  */
+import type { FeatureName, Features } from '../api/features/gates.js';
 import type { KubeObject } from '../api/object.js';
 import type { ResourceRef } from '../api/resource.js';
 
@@ -52,7 +53,13 @@ export interface DeleteOptions {
   readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
 }
 
+/** Whether the cluster serves a feature now; it does not while a peer has an older build. True where the client cannot tell. */
+export const servesFeature = (client: Pick<Client, 'features'>, feature: FeatureName): boolean =>
+  client.features?.has(feature) ?? true;
+
 export interface Client {
+  /** The Kubernetes release that is served: see `servesFeature`. */
+  readonly features?: Features | undefined;
   get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T>;
   list<T extends KubeObject>(resource: ResourceRef, options?: ListOptions): Promise<ObjectList<T>>;
   /**

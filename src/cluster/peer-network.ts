@@ -4,6 +4,7 @@
  * same.
  */
 import type { VersionRange } from '../base/version-range.js';
+import { minorOf } from '../api/features/version.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
 import { FIRST_FORMAT, FORMATS } from '../store/formats.js';
@@ -88,6 +89,11 @@ export function createPeerNetwork(
     alive: () => membership.alive(),
     nameOf: (peer) => membership.members().find(({ id }) => id === peer)?.name,
     formatsOf: (peer) => (peer === self ? own : formats.get(peer)),
+    kubernetesOf: (peer) => {
+      // What a dead peer said may be older than what the registry has.
+      const member = membership.members().find(({ id, liveness }) => id === peer && liveness !== 'dead');
+      return minorOf(member?.attributes['version']);
+    },
     onChange: (listener) => membership.onChange(listener),
   };
 }

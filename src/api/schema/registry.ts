@@ -4,7 +4,7 @@
  */
 import { builtInView, type StorageView } from '../conversion/conversion.js';
 import type { CustomResourceRules } from '../customresources/rules.js';
-import { ServedRelease, type Features } from '../features/gates.js';
+import { NEWEST_MINOR, ServedRelease, type Features } from '../features/gates.js';
 import { apiVersionOf, type ResourceRef } from '../resource.js';
 import { loadData } from './data.js';
 import { CATEGORIES, SHORT_NAMES } from './discovery-names.js';
@@ -142,6 +142,7 @@ export class KindRegistry {
 
   /** Whether the release that is served has the resource, and the subresource if one is named. */
   isServed(resource: ResourceRef, subresource = ''): boolean {
+    if (this.#release.minor === NEWEST_MINOR) return true;
     const name = `${apiVersionOf(resource)}/${resource.resource}`;
     return Math.max(addedIn(name), addedIn(`${name}/${subresource}`)) <= this.#release.minor;
   }
@@ -179,14 +180,14 @@ export class KindRegistry {
     return info;
   }
 
-  /** All groups with their versions, the core group first. */
+  /** All served groups with their versions, the core group first. */
   groups(): readonly GroupInfo[] {
     return (this.#groups ??= this.#computeGroups());
   }
 
   #computeGroups(): readonly GroupInfo[] {
     const versions = new Map<string, string[]>();
-    for (const { group, version } of this.all()) {
+    for (const { group, version } of this.all().filter((info) => this.isServed(info))) {
       const list = versions.get(group) ?? [];
       if (!list.includes(version)) list.push(version);
       versions.set(group, list);
@@ -196,9 +197,9 @@ export class KindRegistry {
       .toSorted((a, b) => (a.group < b.group ? -1 : 1));
   }
 
-  /** The resources of one group and version. */
+  /** The served resources of one group and version. */
   resources(group: string, version: string): readonly ResourceInfo[] {
-    return this.all().filter((info) => info.group === group && info.version === version);
+    return this.all().filter((info) => info.group === group && info.version === version && this.isServed(info));
   }
 
   /** What `register` would add; nothing is registered. Cheap: schemas are compiled when they are first used. */

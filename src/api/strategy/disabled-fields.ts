@@ -4,6 +4,7 @@
  */
 import { isRecord } from '../../base/is-record.js';
 import { gatedFieldsOf } from '../features/gated-fields.js';
+import { NEWEST_MINOR, ServedRelease } from '../features/gates.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
 import type { PodSpec } from '../types/core-v1.js';
@@ -50,6 +51,37 @@ function resetProcMounts(spec: PodSpec, old: PodSpec | undefined): void {
   for (const context of contexts(spec)) if (context.procMount === 'Unmasked') context.procMount = 'Default';
 }
 
+const isStatus = (path: string) => path.startsWith('status.');
+
+/** The paths of what an object asks for that this build's release accepts and an earlier one does not. */
+export function disabledSettingsOf(info: ResourceInfo, object: KubeObject | undefined, minor: number): string[] {
+  const fields = gatedFieldsOf(info.schema, object, minor).filter(
+    ({ since, path }) => since <= NEWEST_MINOR && !isStatus(path),
+  );
+  const found = fields.map(({ path }) => path);
+  const path = POD_SPECS[`${info.group}/${info.kind}`];
+  const spec = path?.reduce<unknown>(below, object) as PodSpec | undefined;
+  if (path === undefined || spec === undefined) return found;
+  const features = new ServedRelease(minor);
+  const image = features.has('ImageVolume') ? -1 : (spec.volumes ?? []).findIndex((volume) => volume.image);
+  if (image >= 0) found.push(`${path.join('.')}.volumes[${image}].image`);
+  for (const kind of features.has('ProcMountType') ? [] : CONTAINERS) {
+    const index = (spec[kind] ?? []).findIndex(({ securityContext }) => securityContext?.procMount === 'Unmasked');
+    if (index >= 0) found.push(`${path.join('.')}.${kind}[${index}].securityContext.procMount`);
+  }
+  return found;
+}
+
+/** Tells the writer what is dropped only because some peer is not upgraded yet. */
+export function heldBackWarnings(info: ResourceInfo, object: KubeObject, old?: KubeObject): string[] {
+  const { minor } = info.features;
+  if (minor === NEWEST_MINOR || info.custom) return [];
+  const kept = new Set(disabledSettingsOf(info, old, minor));
+  return disabledSettingsOf(info, object, minor)
+    .filter((path) => !kept.has(path))
+    .map((path) => `${path}: ignored until every peer is upgraded to Kubernetes 1.${NEWEST_MINOR}`);
+}
+
 /** Drops them from a decoded object, in place. `old`: what it replaces. */
 export function dropDisabledFields(info: ResourceInfo, object: KubeObject, old?: KubeObject): void {
   if (info.custom) return;
@@ -57,7 +89,10 @@ export function dropDisabledFields(info: ResourceInfo, object: KubeObject, old?:
   const present = gatedFieldsOf(schema, object, features.minor);
   if (present.length > 0) {
     const inUse = new Set(gatedFieldsOf(schema, old, features.minor).map(({ feature }) => feature));
-    for (const { holder, name, feature } of present) if (!inUse.has(feature)) delete holder[name];
+    for (const { holder, name, feature, path } of present) {
+      // No user loses anything with a status, and an older sequencer stumbles over its unknown fields.
+      if (!inUse.has(feature) || (isStatus(path) && !Object.isFrozen(holder))) delete holder[name];
+    }
   }
   const path = POD_SPECS[`${info.group}/${info.kind}`];
   const spec = path?.reduce<unknown>(below, object) as PodSpec | undefined;

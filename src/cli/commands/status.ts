@@ -27,6 +27,8 @@ export interface ClusterStatus {
   }[];
   /** The format in which the cluster writes. */
   readonly level?: number;
+  /** The release that is served, and the peers that keep it from being newer. */
+  readonly kubernetes?: { readonly minor: number; readonly waitingFor: readonly string[] };
 }
 
 interface ClusterView {
@@ -77,14 +79,18 @@ export function statusText(status: ClusterStatus): string {
 
 type NameOf = (id: string | null | undefined) => string;
 
+const releaseText = ({ minor, waitingFor }: NonNullable<ClusterStatus['kubernetes']>) =>
+  waitingFor.length === 0 ? `1.${minor}` : `1.${minor} (waiting for the upgrade of ${waitingFor.join(', ')})`;
+
 function summaryRows(
-  { cluster, self, view, mode, leader, revision, head, peers, level }: ClusterStatus,
+  { cluster, self, view, mode, leader, revision, head, peers, level, kubernetes }: ClusterStatus,
   nameOf: NameOf,
 ) {
   const rows = [
     ['Cluster:', cluster.id],
     ['Asked peer:', mode ? `${self.name} (${mode})` : self.name],
     ['Sequencer:', nameOf(leader ?? view?.epoch.leader)],
+    ...(kubernetes ? [['Kubernetes:', releaseText(kubernetes)]] : []),
     ...(level === undefined ? [] : [['Level:', `${level}`]]),
     [
       'Revision:',

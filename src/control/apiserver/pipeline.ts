@@ -161,7 +161,14 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
   const indexes = [aggregation.followed, ...fairness.followed(), ...followed, ...webhooks.followed, ...writes.followed];
   return {
     reads,
-    client: new InProcessClient({ store: admitting, reads, random, serviceAccounts, metrics }),
+    client: new InProcessClient({
+      store: admitting,
+      reads,
+      random,
+      serviceAccounts,
+      metrics,
+      features: registry.features,
+    }),
     serviceAccounts,
     sessions,
     authenticator,

@@ -76,7 +76,7 @@ export function checkGrpc(
       ':path': '/grpc.health.v1.Health/Check',
       'content-type': 'application/grpc',
       te: 'trailers',
-      'user-agent': 'kube-probe/1.32',
+      'user-agent': 'kube-probe/1.36',
     });
     const parts: Buffer[] = [];
     stream.on('data', (part: Buffer) => parts.push(part));

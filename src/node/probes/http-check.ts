@@ -111,7 +111,7 @@ function nextUrl(from: URL, location: string | undefined): URL | undefined {
 
 /** The kubelet's headers under those of the probe; one that is given as empty is left out. */
 function headersOf(target: HttpTarget, program: string): Record<string, string> {
-  let headers: Record<string, string> = { 'User-Agent': `${program}/1.32`, Accept: '*/*', Connection: 'close' };
+  let headers: Record<string, string> = { 'User-Agent': `${program}/1.36`, Accept: '*/*', Connection: 'close' };
   for (const [name, value] of target.headers) {
     headers = without(headers, name);
     if (value !== '') headers[name] = value;

@@ -25,6 +25,8 @@ export interface Joiner {
   readonly addresses: readonly string[];
   /** Which formats its build knows. */
   readonly formats: VersionRange;
+  /** The minor version of Kubernetes that its build has. */
+  readonly kubernetes?: number;
 }
 
 export interface JoinResult extends JoinReply {

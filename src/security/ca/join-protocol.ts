@@ -29,6 +29,8 @@ export interface JoinRequest {
   readonly csrPem: string;
   /** Which formats its build knows; absent from builds that do not say it. */
   readonly formats?: VersionRange;
+  /** The minor version of Kubernetes that its build has; absent from builds that do not say it. */
+  readonly kubernetes?: number;
 }
 
 /** What a full peer knows of its cluster besides its own identity. */
@@ -92,6 +94,7 @@ export function parseJoinRequest(body: Uint8Array, witness = false): JoinRequest
   const formats = parseRange(fields?.['formats']);
   return {
     ...(formats ? { formats } : {}),
+    ...(typeof fields?.['kubernetes'] === 'number' ? { kubernetes: fields['kubernetes'] } : {}),
     tokenId: text('tokenId'),
     tokenSecret: text('tokenSecret'),
     nodeName,

@@ -41,6 +41,8 @@ export interface JoinServerDeps {
   ) => readonly { readonly peerId: string; readonly alive: boolean; readonly witness?: boolean }[];
   /** Why a build that knows these formats cannot work with the cluster; undefined when it can. */
   readonly unfit: (formats: VersionRange) => string | undefined;
+  /** The same for a full peer whose build has that minor version of Kubernetes, or says none. */
+  readonly outdated?: (kubernetes: number | undefined) => string | undefined;
   /** Where peers are found, this one first. */
   readonly peers: () => readonly PeerAddress[];
 }
@@ -95,7 +97,8 @@ async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: bool
   }
   const taken = holders.find(({ peerId, alive }) => alive && peerId !== request.peerId);
   if (taken) throw new JoinError('name-in-use', `the node name "${request.nodeName}" is in use by another live peer`);
-  const unfit = deps.unfit(request.formats ?? FIRST_FORMATS);
+  const unfit =
+    deps.unfit(request.formats ?? FIRST_FORMATS) ?? (asWitness ? undefined : deps.outdated?.(request.kubernetes));
   if (unfit !== undefined) throw new JoinError('bad-request', unfit);
 }
 

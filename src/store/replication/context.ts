@@ -25,6 +25,8 @@ export interface PeerNetwork {
   nameOf(peer: string): string | undefined;
   /** The formats that a peer's build knows, this one's included; undefined while it is not connected. */
   formatsOf(peer: string): VersionRange | undefined;
+  /** The minor version of Kubernetes that a peer's build has; undefined while it is not known. */
+  kubernetesOf?(peer: string): number | undefined;
   /** Whether a peer, or this one, is a witness: it votes and keeps what is ordered, and never orders itself. Nobody is unless told. */
   isWitness?(peer: string): boolean;
   /** Whether a peer would not run a control-plane role that it was given. */
@@ -117,6 +119,7 @@ export interface ReplicaContext {
   alive(): readonly string[];
   nameOf(peer: string): string | undefined;
   formatsOf(peer: string): VersionRange | undefined;
+  kubernetesOf?(peer: string): number | undefined;
   isWitness(peer: string): boolean;
   declinesRoles?(peer: string): boolean;
   /** What a merge overrode, once. */

@@ -206,6 +206,7 @@ export class LeaderTerm {
     const next = nextRegistry(registry, standing, {
       nameOf: (peer) => context.nameOf(peer),
       formatsOf: (peer) => context.formatsOf(peer),
+      kubernetesOf: (peer) => context.kubernetesOf?.(peer),
       isWitness: (peer) => context.isWitness(peer),
       isRevoked: (peer) => isRevoked(this.writer, peer),
     });

@@ -21,6 +21,8 @@ export interface RegisteredPeer {
   readonly name: string;
   /** The newest format that its build knows, as it said last; the first when absent. */
   readonly newest?: number;
+  /** The minor version of Kubernetes that its build has, as it said last. Absent where only older builds have seen it. */
+  readonly kubernetes?: number;
   /** It votes, and is no node. */
   readonly witness?: true;
 }
@@ -79,6 +81,8 @@ export interface PeerFacts {
   readonly nameOf: (peer: string) => string | undefined;
   /** The formats that the build of a connected peer, or this one, knows; undefined of others. */
   readonly formatsOf: (peer: string) => VersionRange | undefined;
+  /** See {@link RegisteredPeer.kubernetes}; undefined while the peer has not said it. */
+  readonly kubernetesOf?: (peer: string) => number | undefined;
   readonly isWitness?: (peer: string) => boolean;
   /** Never to be registered again. */
   readonly isRevoked: (peer: string) => boolean;
@@ -94,6 +98,8 @@ export interface MajorityStanding {
   readonly majorityRevision: Revision;
 }
 
+const release = (kubernetes: number | undefined) => (kubernetes === undefined ? {} : { kubernetes });
+
 const nameIn = (peers: readonly RegisteredPeer[], name: string) => peers.find((peer) => peer.name === name);
 
 /**
@@ -103,10 +109,11 @@ const nameIn = (peers: readonly RegisteredPeer[], name: string) => peers.find((p
 export function nextRegistry(
   registry: PeerRegistry | undefined,
   standing: MajorityStanding,
-  { nameOf, formatsOf, isRevoked, isWitness }: PeerFacts,
+  { nameOf, formatsOf, kubernetesOf, isRevoked, isWitness }: PeerFacts,
 ): PeerRegistry | undefined {
   const { self, epoch, voters } = standing;
-  if (!registry) return foundedRegistry([{ id: self, name: nameOf(self) ?? '' }], epoch);
+  if (!registry)
+    return foundedRegistry([{ id: self, name: nameOf(self) ?? '', ...release(kubernetesOf?.(self)) }], epoch);
   if (!holdsMajority(registry, voters)) return undefined;
   if (!sameEpoch(registry.epoch, epoch)) return { ...registry, epoch };
   if (!isSettled(registry, standing)) return undefined;
@@ -114,7 +121,8 @@ export function nextRegistry(
   const barred = peers.find(({ id }) => isRevoked(id));
   if (barred) return { ...registry, peers: peers.filter((peer) => peer !== barred) };
   const newcomer = voters.find((peer) => !isRevoked(peer) && !peers.some(({ id }) => id === peer));
-  if (newcomer === undefined) return nextNames(registry, nameOf) ?? nextLevel(registry, formatsOf);
+  if (newcomer === undefined)
+    return nextNames(registry, nameOf) ?? nextReleases(registry, kubernetesOf) ?? nextLevel(registry, formatsOf);
   const name = nameOf(newcomer) ?? '';
   const former = name === '' ? undefined : nameIn(peers, name);
   const isBack = registry.displaced?.includes(newcomer) === true;
@@ -123,7 +131,11 @@ export function nextRegistry(
   }
   const newest = formatsOf(newcomer)?.newest ?? FIRST_FORMAT;
   const witness = isWitness?.(newcomer) ? ({ witness: true } as const) : {};
-  const grown = [...peers, { id: newcomer, name, newest, ...witness }].toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  // Taken to be like this peer until it says otherwise, so that a join does not switch features off for a moment.
+  const kubernetes = release(kubernetesOf?.(newcomer) ?? kubernetesOf?.(self));
+  const grown = [...peers, { id: newcomer, name, newest, ...kubernetes, ...witness }].toSorted((a, b) =>
+    a.id < b.id ? -1 : 1,
+  );
   return former ? displace({ ...registry, peers: grown }, newcomer) : { ...registry, peers: grown };
 }
 
@@ -151,6 +163,15 @@ function nextNames(registry: PeerRegistry, nameOf: PeerFacts['nameOf']): PeerReg
   };
   const displaced = registry.displaced?.filter((id) => !isAlone(id)) ?? [];
   return displaced.length === (registry.displaced?.length ?? 0) ? undefined : { ...registry, displaced };
+}
+
+/** Notes which Kubernetes releases the peers' builds have now. */
+function nextReleases(registry: PeerRegistry, kubernetesOf: PeerFacts['kubernetesOf']): PeerRegistry | undefined {
+  const peers = registry.peers.map((peer) => {
+    const kubernetes = kubernetesOf?.(peer.id) ?? peer.kubernetes;
+    return kubernetes === peer.kubernetes ? peer : { ...peer, ...release(kubernetes) };
+  });
+  return peers.some((peer, i) => peer !== registry.peers[i]) ? { ...registry, peers } : undefined;
 }
 
 /** Notes what builds the peers run now, and only then, in a step of its own, raises the level to what all of them know. */

@@ -118,6 +118,7 @@ export class Replica implements Service, ObjectStore {
       alive: () => network.alive(),
       nameOf: (peer) => network.nameOf(peer),
       formatsOf: (peer) => network.formatsOf(peer),
+      kubernetesOf: (peer) => network.kubernetesOf?.(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
       declinesRoles: (peer) => network.declinesRoles?.(peer) ?? false,
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),

@@ -92,7 +92,7 @@ describe('the requests of helm', function () {
   after(async () => cluster?.stop());
 
   it('learns the capabilities of the server, and its schemas', async () => {
-    assert.equal((await get('/version')).minor, '32');
+    assert.equal((await get('/version')).minor, '36');
     const groups = await get('/apis');
     assert(groups.groups.some(({ name }: Json) => name === 'apps'));
     for (const { preferredVersion } of groups.groups) await get(`/apis/${preferredVersion.groupVersion}`);

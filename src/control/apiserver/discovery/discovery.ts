@@ -86,6 +86,9 @@ function storageVersionHash({ view, group, version, kind, verbs }: ResourceInfo)
   return { storageVersionHash: digest.subarray(0, 8).toString('base64') };
 }
 
+const subresourcesOf = (registry: KindRegistry, info: ResourceInfo) =>
+  [...info.subresources].filter(([name]) => registry.isServed(info, name));
+
 function kindFields(info: ResourceInfo, sub: SubresourceInfo) {
   const same = sub.group === info.group && sub.version === info.version;
   return { ...(same ? {} : { group: sub.group, version: sub.version }), kind: sub.kind };
@@ -106,7 +109,7 @@ export function resourceList(registry: KindRegistry, group: string, version: str
       ...(info.categories.length ? { categories: info.categories } : {}),
       ...storageVersionHash(info),
     },
-    ...[...info.subresources].map(([name, sub]) => ({
+    ...subresourcesOf(registry, info).map(([name, sub]) => ({
       name: `${info.resource}/${name}`,
       singularName: '',
       namespaced: info.namespaced,
@@ -122,7 +125,7 @@ export function resourceList(registry: KindRegistry, group: string, version: str
   };
 }
 
-function aggregatedResource(info: ResourceInfo): AggregatedResource {
+function aggregatedResource(registry: KindRegistry, info: ResourceInfo): AggregatedResource {
   const { group, version, kind } = info;
   return {
     resource: info.resource,
@@ -134,7 +137,7 @@ function aggregatedResource(info: ResourceInfo): AggregatedResource {
     ...(info.categories.length ? { categories: info.categories } : {}),
     ...(info.subresources.size
       ? {
-          subresources: [...info.subresources].map(([name, sub]) => ({
+          subresources: subresourcesOf(registry, info).map(([name, sub]) => ({
             subresource: name,
             responseKind: { group: sub.group, version: sub.version, kind: sub.kind },
             verbs: shownVerbs(sub.verbs),
@@ -154,14 +157,14 @@ export function aggregated(
   const entryOf = (group: string, name: string) => {
     const remote = shown.remote?.(group, name);
     if (remote) return { version: name, resources: remote.resources, freshness: remote.freshness };
-    const resources = sortedByName(registry.resources(group, name)).map(aggregatedResource);
+    const resources = sortedByName(registry.resources(group, name)).map((info) => aggregatedResource(registry, info));
     return { version: name, resources, freshness: 'Current' };
   };
   const items = shown
     .groups()
     .filter(({ group }) => (group === '') === core)
     .map(({ group, versions }) => ({
-      metadata: { ...(group === '' ? {} : { name: group }), creationTimestamp: null },
+      metadata: group === '' ? {} : { name: group },
       versions: versions.map((name) => entryOf(group, name)),
     }));
   return {

@@ -1,5 +1,7 @@
 /** Requests that are not about resources: discovery, OpenAPI, version, health, metrics. */
 import { methodNotAllowed, PageNotFound } from '../../../api/errors.js';
+import { NEWEST_MINOR, OLDEST_MINOR } from '../../../api/features/gates.js';
+import { gitVersionOf } from '../../../api/features/version.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import {
   JWKS_PATH,
@@ -16,10 +18,14 @@ import { plainFormat } from './negotiation.js';
 import { sendBytes, sendJson, sendObject, sendText } from './response.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
 
-export const VERSION = Object.freeze({
+const versionOf = (minor: number) => ({
   major: '1',
-  minor: '32',
-  gitVersion: 'v1.32.3+skein',
+  minor: String(minor),
+  emulationMajor: '1',
+  emulationMinor: String(minor),
+  minCompatibilityMajor: '1',
+  minCompatibilityMinor: String(OLDEST_MINOR),
+  gitVersion: gitVersionOf(minor),
   gitCommit: '',
   gitTreeState: 'clean',
   buildDate: '1970-01-01T00:00:00Z',
@@ -27,6 +33,9 @@ export const VERSION = Object.freeze({
   compiler: 'node',
   platform: `${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}`,
 });
+
+/** Of this build. `/version` has that of the release which the cluster serves. */
+export const VERSION = Object.freeze(versionOf(NEWEST_MINOR));
 
 export interface PathHandlerDeps {
   readonly registry: KindRegistry;
@@ -80,7 +89,7 @@ export class PathHandler {
       case '':
         return sendJson(request, response, 200, { paths: this.rootPaths() });
       case 'version':
-        return sendJson(request, response, 200, VERSION);
+        return sendJson(request, response, 200, versionOf(this.deps.registry.features.minor));
       case 'healthz':
       case 'livez':
       case 'readyz':

@@ -1,4 +1,6 @@
 /** What a URL path and method ask for (apiserver's `RequestInfo`). */
+import { durationNanos } from '../../../api/duration.js';
+import { badRequest } from '../../../api/errors.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
 
 export interface ResourcePath {
@@ -108,3 +110,9 @@ export function authorizationVerb(verb: ApiVerb, method: string): string {
  */
 export const scopeFits = (info: Pick<ResourceInfo, 'namespaced'>, path: ResourcePath, verb: ApiVerb) =>
   info.namespaced ? path.namespace !== '' || verb === 'list' || verb === 'watch' : path.namespace === '';
+
+/** Throws upstream's 400 for a `timeout` parameter that is no duration. */
+export function checkTimeout(query: URLSearchParams): void {
+  const timeout = query.get('timeout');
+  if (timeout && durationNanos(timeout) === undefined) throw badRequest('invalid timeout specified in the request URL');
+}

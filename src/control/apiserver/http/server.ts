@@ -41,7 +41,7 @@ import { Listener, type Front, type ListenerHandlers, type ListenerOptions } fro
 import { FrontThread, type SpawnFront } from '../front/front-thread.js';
 import { PathHandler } from './path-handler.js';
 import { BodyBudget, hasBody, NO_BODY, receiveBody, recordBody, type BodyLimits } from './request-body.js';
-import { parseResourcePath, scopeFits, verbOf, type ApiVerb, type ResourcePath } from './request-info.js';
+import { checkTimeout, parseResourcePath, scopeFits, verbOf, type ApiVerb, type ResourcePath } from './request-info.js';
 import { RequestMetrics, type RequestMeasurement } from './request-metrics.js';
 import { requestSpan } from './request-span.js';
 import { ResourceHandler } from './resource-handler.js';
@@ -256,6 +256,7 @@ export class ApiServer implements Service {
     const measured = this.measure(request, url);
     let span: Span | undefined;
     try {
+      checkTimeout(url.searchParams);
       const routed = await this.route(request, response, url);
       span = requestSpan(this.deps, { request, url, ...routed });
       await within(span, async () => {
@@ -452,12 +453,16 @@ export class ApiServer implements Service {
   }
 
   /** A kind that another peer has just been given is looked for again once this one is up to date. */
-  private async kindOf({ group, version, resource }: ResourcePath) {
+  private async kindOf({ group, version, resource, subresource }: ResourcePath) {
     const { registry } = this.deps;
-    const known = registry.find(group, version, resource);
+    const served = () => {
+      const info = registry.find(group, version, resource);
+      return info && registry.isServed(info, subresource) ? info : undefined;
+    };
+    const known = served();
     if (known || group === '') return known;
     await this.reads.fresh(undefined);
-    return registry.find(group, version, resource);
+    return served();
   }
 
   private async upgrade(request: ApiRequest, socket: Duplex, head: Buffer): Promise<void> {

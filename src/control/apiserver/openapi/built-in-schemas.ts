@@ -1,24 +1,40 @@
-/** The schemas of the built-in kinds as they are published: with descriptions of types and fields. */
+/** The schemas of the built-in kinds as they are published: those of the release that is served, with descriptions. */
 import { Descriptions, loadDescriptions } from '../../../api/schema/descriptions.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
+import { schemaAt } from '../../../api/schema/releases.js';
 import type { OpenApiSchema } from '../../../api/schema/schema.js';
+
+type Schemas = Readonly<Record<string, OpenApiSchema>>;
+
+/** OpenAPI ignores what stands beside a `$ref`, so such a reference is written as `allOf`. */
+function withBareReferences(schema: OpenApiSchema): OpenApiSchema {
+  const { $ref, items, additionalProperties: values, properties, ...rest } = schema;
+  if ($ref !== undefined) return Object.keys(rest).length === 0 ? schema : { ...rest, allOf: [{ $ref }] };
+  const fields = Object.entries(properties ?? {}).map(([name, field]) => [name, withBareReferences(field)] as const);
+  return {
+    ...schema,
+    ...(items && { items: withBareReferences(items) }),
+    ...(typeof values === 'object' && { additionalProperties: withBareReferences(values) }),
+    ...(properties && { properties: Object.fromEntries(fields) }),
+  };
+}
 
 /** Made when first asked for (some 60 ms) and kept (1 MB), for OpenAPI v2 and v3 alike. */
 export class BuiltInSchemas {
-  private described: Readonly<Record<string, OpenApiSchema>> | undefined;
+  private kept: { readonly minor: number; readonly schemas: Schemas } | undefined;
 
   constructor(private readonly registry: KindRegistry) {}
 
-  all(): Readonly<Record<string, OpenApiSchema>> {
-    if (this.described === undefined) {
+  all(): Schemas {
+    const { minor } = this.registry.features;
+    if (this.kept?.minor !== minor) {
       const descriptions = new Descriptions(loadDescriptions());
-      this.described = Object.fromEntries(
-        Object.entries(this.registry.compiler.schemas).map(([name, schema]) => [
-          name,
-          descriptions.describe(name, schema),
-        ]),
-      );
+      const published = Object.entries(this.registry.compiler.schemas).flatMap(([name, newest]) => {
+        const schema = schemaAt(minor, name, newest);
+        return schema ? [[name, withBareReferences(descriptions.describe(name, schema))] as const] : [];
+      });
+      this.kept = { minor, schemas: Object.fromEntries(published) };
     }
-    return this.described;
+    return this.kept.schemas;
   }
 }

@@ -2,8 +2,9 @@
 import type protobuf from 'protobufjs';
 import { stringifyJson } from '../../../base/json.js';
 import { v2Schema } from '../../../api/customresources/published-schema.js';
+import { gitVersionOf } from '../../../api/features/version.js';
 import { protobufLibrary } from '../../../api/protobuf/library.js';
-import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
+import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { BuiltInSchemas } from './built-in-schemas.js';
 import { customSchemas } from './custom-schemas.js';
 import {
@@ -21,8 +22,7 @@ export const OPENAPI_V2_PROTOBUF = 'application/com.github.proto-openapi.spec.v2
 
 const V2_REF = '#/definitions/';
 
-function operationDocument({ info }: DescribedPath, operation: Operation): Record<string, unknown> {
-  const { group, version, kind, schemaName } = info;
+function operationDocument({ info, kind, schemaName }: DescribedPath, operation: Operation): Record<string, unknown> {
   const schema = { $ref: V2_REF + schemaName };
   const parameters: Record<string, unknown>[] = isWrite(operation)
     ? [
@@ -38,21 +38,24 @@ function operationDocument({ info }: DescribedPath, operation: Operation): Recor
   return {
     consumes: operation.method === 'patch' ? patchTypes(info) : ['*/*'],
     produces: producedTypes(info),
-    operationId: `${operation.action}${kind}`,
+    operationId: operation.id,
     parameters,
-    responses: { 200: { description: 'OK', schema } },
+    responses: { 200: { description: 'OK', schema: { $ref: V2_REF + operation.response } } },
     'x-kubernetes-action': operation.action,
-    'x-kubernetes-group-version-kind': { group, version, kind },
+    'x-kubernetes-group-version-kind': kind,
   };
 }
 
 type Document = Record<'paths' | 'definitions', Record<string, unknown>>;
 
-const HEAD = { swagger: '2.0', info: { title: 'skein', version: 'v1.32.0' } };
+const headOf = ({ features }: KindRegistry) => ({
+  swagger: '2.0',
+  info: { title: 'skein', version: gitVersionOf(features.minor) },
+});
 
-function buildDocument(infos: readonly ResourceInfo[], schemas: Readonly<Record<string, object>>): Document {
+function buildDocument(all: readonly DescribedPath[], schemas: Readonly<Record<string, object>>): Document {
   const paths: Record<string, unknown> = {};
-  for (const described of describedPaths(infos)) {
+  for (const described of all) {
     paths[described.path] = Object.fromEntries(
       described.operations.map((operation) => [operation.method, operationDocument(described, operation)]),
     );
@@ -159,11 +162,11 @@ const entriesText = (record: object) => stringifyJson(record).slice(1, -1);
 const joinTexts = (parts: readonly string[]) => parts.filter((part) => part !== '').join(',');
 
 /**
- * Both forms are built when first asked for (about 100 ms) and kept. The part of the built-in kinds never changes; that of custom
+ * Both forms are built when first asked for (about 100 ms) and kept. The part of the built-in kinds changes only with the release; that of custom
  * resources is made anew when their kinds have changed.
  */
 export class OpenApiV2 {
-  private builtIn: Document | undefined;
+  private builtIn: { readonly minor: number; readonly document: Document } | undefined;
   private builtInProtobuf: Buffer | undefined;
   private custom: { readonly generation: number; readonly document: Document } | undefined;
   private readonly answers = new Map<'json' | 'protobuf', { readonly generation: number; readonly bytes: Buffer }>();
@@ -178,13 +181,14 @@ export class OpenApiV2 {
       const [fixed, custom] = [this.builtInDocument(), this.customDocument()];
       const paths = joinTexts([entriesText(fixed.paths), entriesText(custom.paths)]);
       const definitions = joinTexts([entriesText(fixed.definitions), entriesText(custom.definitions)]);
-      return Buffer.from(`{${entriesText(HEAD)},"paths":{${paths}},"definitions":{${definitions}}}`);
+      return Buffer.from(`{${entriesText(headOf(this.registry))},"paths":{${paths}},"definitions":{${definitions}}}`);
     });
   }
 
   protobuf(): Buffer {
     return this.answer('protobuf', () => {
-      this.builtInProtobuf ??= encodeDocument(this.builtInDocument(), HEAD);
+      const document = this.builtInDocument();
+      this.builtInProtobuf ??= encodeDocument(document, headOf(this.registry));
       return Buffer.concat([this.builtInProtobuf, encodeDocument(this.customDocument(), {})]);
     });
   }
@@ -201,17 +205,20 @@ export class OpenApiV2 {
 
   private builtInDocument(): Document {
     const { registry } = this;
-    return (this.builtIn ??= buildDocument(
-      registry.all().filter(({ custom }) => !custom),
-      this.builtInSchemas.all(),
-    ));
+    const { minor } = registry.features;
+    if (this.builtIn?.minor !== minor) {
+      const infos = registry.all().filter((info) => !info.custom && registry.isServed(info));
+      this.builtIn = { minor, document: buildDocument(describedPaths(registry, infos), this.builtInSchemas.all()) };
+      this.builtInProtobuf = undefined;
+    }
+    return this.builtIn.document;
   }
 
   private customDocument(): Document {
     const { generation } = this.registry;
     if (this.custom?.generation !== generation) {
       const infos = this.registry.all().filter(({ custom }) => custom);
-      this.custom = { generation, document: buildDocument(infos, customSchemas(infos)) };
+      this.custom = { generation, document: buildDocument(describedPaths(this.registry, infos), customSchemas(infos)) };
     }
     return this.custom.document;
   }

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { stringifyJson } from '../../../base/json.js';
 import { PageNotFound } from '../../../api/errors.js';
+import { gitVersionOf } from '../../../api/features/version.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { ShownGroups } from '../discovery/discovery.js';
 import type { BuiltInSchemas } from './built-in-schemas.js';
@@ -11,6 +12,7 @@ import {
   describedPaths,
   groupRoot,
   isWrite,
+  META,
   patchTypes,
   producedTypes,
   WRITE_PARAMETERS,
@@ -43,39 +45,34 @@ export function reachableSchemas(
   return found;
 }
 
-function operationDocument({ info, item }: DescribedPath, operation: Operation): object {
-  const { group, version, kind, schemaName } = info;
-  const content = (type: string) => ({ [type]: { schema: { $ref: REF + schemaName } } });
-  const parameters = isWrite(operation)
-    ? WRITE_PARAMETERS.map((name) => ({ name, in: 'query', schema: { type: 'string', uniqueItems: true } }))
-    : [];
+const contentOf = (types: readonly string[], name: string) =>
+  Object.fromEntries(types.map((type) => [type, { schema: { $ref: REF + name } }]));
+
+/** Has no empty lists: Go leaves them out, so a document with one would not survive client-go's round trip. */
+function operationDocument({ info, kind, schemaName }: DescribedPath, operation: Operation): object {
+  const parameters = WRITE_PARAMETERS.map((name) => ({
+    name,
+    in: 'query',
+    schema: { type: 'string', uniqueItems: true },
+  }));
   const body =
-    operation.method === 'patch'
-      ? {
-          content: Object.fromEntries(
-            patchTypes(info).map((type) => [
-              type,
-              { schema: { $ref: `${REF}io.k8s.apimachinery.pkg.apis.meta.v1.Patch` } },
-            ]),
-          ),
-          required: true,
-        }
-      : { content: content('*/*') };
+    operation.method === 'patch' ? contentOf(patchTypes(info), `${META}.Patch`) : contentOf(['*/*'], schemaName);
   return {
-    operationId: `${operation.action}${item ? '' : 'Collection'}${kind}`,
-    parameters,
-    ...(isWrite(operation) ? { requestBody: body } : {}),
+    operationId: operation.id,
+    ...(isWrite(operation) && { parameters, requestBody: { content: body, required: true } }),
+    ...(operation.method === 'delete' && { requestBody: { content: contentOf(['*/*'], `${META}.DeleteOptions`) } }),
     responses: {
-      200: { description: 'OK', content: Object.assign({}, ...producedTypes(info).map(content)) as object },
+      200: { description: 'OK', content: contentOf(producedTypes(info), operation.response) },
     },
     'x-kubernetes-action': operation.action,
-    'x-kubernetes-group-version-kind': { group, version, kind },
+    'x-kubernetes-group-version-kind': kind,
   };
 }
 
-function pathParameters({ info, item }: DescribedPath) {
-  const names = [...(info.namespaced ? ['namespace'] : []), ...(item ? ['name'] : [])];
-  return names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));
+function pathParameters({ path }: DescribedPath) {
+  const names = ['namespace', 'name'].filter((name) => path.includes(`{${name}}`));
+  const parameters = names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));
+  return parameters.length === 0 ? {} : { parameters };
 }
 
 export class OpenApiV3 {
@@ -127,21 +124,22 @@ export class OpenApiV3 {
     const infos = this.registry.resources(group, version);
     if (infos.length === 0) throw new PageNotFound();
     const paths: Record<string, object> = {};
-    for (const described of describedPaths(infos)) {
+    const all = describedPaths(this.registry, infos);
+    for (const described of all) {
       const operations = described.operations.map((operation) => [
         operation.method,
         operationDocument(described, operation),
       ]);
-      paths[described.path] = { ...Object.fromEntries(operations), parameters: pathParameters(described) };
+      paths[described.path] = { ...Object.fromEntries(operations), ...pathParameters(described) };
     }
     const custom = customSchemas(infos);
     const known = { ...this.builtInSchemas.all(), ...custom };
     const schemas = reachableSchemas(known, [
       ...Object.keys(custom),
-      ...infos.map(({ schemaName }) => schemaName),
-      'io.k8s.apimachinery.pkg.apis.meta.v1.Patch',
-      'io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions',
+      ...all.flatMap(({ schemaName, operations }) => [schemaName, ...operations.map(({ response }) => response)]),
+      ...['Patch', 'DeleteOptions', 'Status', 'WatchEvent', 'APIResourceList'].map((name) => `${META}.${name}`),
     ]);
-    return { openapi: '3.0.0', info: { title: 'skein', version: 'v1.32.0' }, paths, components: { schemas } };
+    const info = { title: 'skein', version: gitVersionOf(this.registry.features.minor) };
+    return { openapi: '3.0.0', info, paths, components: { schemas } };
   }
 }

@@ -5,6 +5,7 @@ import type { Managers } from '../../../api/apply/managers.js';
 import type { KubeObject } from '../../../api/object.js';
 import { warningsFor } from '../../../api/warnings/warnings.js';
 import { applyDefaults } from '../../../api/defaults/defaults.js';
+import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { generatedName, prepareForCreate } from '../../../api/strategy/strategy.js';
 import { validateCreate } from '../../../api/validation/validate.js';
 import { beforeValidation } from './before-validation.js';
@@ -53,6 +54,7 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
     throw badRequest('resourceVersion should not be set on objects to be created');
   }
   delete sent.metadata.resourceVersion;
+  context.warnings.push(...heldBackWarnings(info, sent));
   applyDefaults(info, sent);
   const owners = managers ?? managersOfNew(context, sent);
   const isNamed = Boolean(sent.metadata.name);

@@ -4,6 +4,7 @@
  * randomness; failures are replies, so a throw is a bug.
  */
 import { ApiError, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
+import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
 import { MASTERS_GROUP } from '../../../security/authn/user.js';
 import type { WriteExecutor, WriteReply, WriteTransaction } from '../../../store/object-store.js';
 import { answeredConversion } from '../customresources/remote-transaction.js';
@@ -46,6 +47,10 @@ function run(context: WriteContext): Outcome {
   }
 }
 
+/** What a later release left behind may be finished and deleted, but nothing is added to it. */
+const isHeldBack = (registry: KindRegistry, info: ResourceInfo, { verb, subresource }: WriteRequest) =>
+  registry.isServed(info) ? !registry.isServed(info, subresource) : verb === 'create';
+
 /** Nothing for writes that no webhook was asked about. */
 function staged(deps: ExecutorDeps, { admitted }: WriteRequest): ExecutorDeps {
   if (admitted === undefined && deps.onAdmitted === undefined) return deps;
@@ -60,7 +65,7 @@ export function createWriteExecutor(deps: ExecutorDeps): WriteExecutor {
     let annotations: Record<string, string> | undefined;
     try {
       const info = resolveKind(deps.registry, transaction, request.group, request.version, request.resource);
-      if (info === undefined) throw notFoundPath();
+      if (info === undefined || isHeldBack(deps.registry, info, request)) throw notFoundPath();
       const context: WriteContext = {
         deps: staged(deps, request),
         transaction: transactionFor(info, transaction, request),

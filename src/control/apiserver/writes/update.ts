@@ -23,6 +23,7 @@ import { applyDefaults } from '../../../api/defaults/defaults.js';
 import { applyJsonPatch } from '../../../api/patch/json.js';
 import { applyMergePatch } from '../../../api/patch/merge.js';
 import { applyStrategicMergePatch } from '../../../api/patch/strategic.js';
+import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { withoutReallocated } from '../../../api/strategy/reallocation.js';
 import { fromScale, toScale } from '../../../api/strategy/scale.js';
 import { prepareForUpdate } from '../../../api/strategy/strategy.js';
@@ -114,6 +115,7 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   checkPreconditions(context, next, present);
   // A Scale has become the whole object by now.
   const through = request.subresource === 'scale' ? '' : request.subresource;
+  if (request.subresource === '') context.warnings.push(...heldBackWarnings(info, next, present));
   if (request.subresource !== 'scale') applyDefaults(info, next);
   const managers = applied ?? managersAfter(context, next, present);
   // What webhooks made of it is held to the same rules.

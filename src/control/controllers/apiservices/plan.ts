@@ -30,6 +30,7 @@ const GROUP_PRIORITY: Readonly<Record<string, number>> = {
   'scheduling.k8s.io': 16_600,
   'coordination.k8s.io': 16_500,
   'node.k8s.io': 16_300,
+  'resource.k8s.io': 16_200,
   'discovery.k8s.io': 16_200,
   'flowcontrol.apiserver.k8s.io': 16_100,
   'metrics.k8s.io': 100,

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { CONFIGMAPS, NODES, PODS } from '../../../../src/api/resource.js';
+import { CONFIGMAPS, DEVICECLASSES, NODES, PODS } from '../../../../src/api/resource.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js';
@@ -55,6 +55,48 @@ describe('the HTTP surface', () => {
   };
   const list = async (query: string) => (await (await fetch(`${url}/api/v1/configmaps?${query}`)).json()) as Listed;
   afterEach(async () => server.stop());
+
+  it('refuses a timeout that is no duration', async () => {
+    await start();
+    assert.equal((await fetch(`${url}/api/v1/configmaps?timeout=foo`)).status, 400);
+    assert.equal((await fetch(`${url}/version?timeout=32s`)).status, 200);
+  });
+
+  it('serves what is new in 1.36 only while the cluster is at that release', async () => {
+    await start();
+    const pod = { metadata: { name: 'p' }, spec: { hostUsers: false, containers: [{ name: 'c', image: 'i' }] } };
+    const seen = async () => {
+      const text = async (path: string) => (await fetch(url + path)).text();
+      const created = await fetch(`${url}/api/v1/namespaces/default/podtemplates?dryRun=All`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ metadata: pod.metadata, template: pod }),
+      });
+      const features = [
+        (await text('/apis')).includes('resource.k8s.io'),
+        (await text('/api/v1')).includes('pods/resize'),
+        (await text('/openapi/v2')).includes('hostnameOverride'),
+        (await text('/openapi/v3/apis/networking.k8s.io/v1')).includes('ServiceCIDR'),
+        (await fetch(`${url}/apis/resource.k8s.io/v1/deviceclasses`)).ok,
+        (await created.text()).includes('"hostUsers":false'),
+      ];
+      return [
+        (JSON.parse(await text('/version')) as { minor: string }).minor,
+        [...new Set(features)],
+        created.headers.get('warning'),
+      ];
+    };
+    const warning = '299 - "template.spec.hostUsers: ignored until every peer is upgraded to Kubernetes 1.36"';
+    try {
+      registry.serve(32);
+      assert.deepEqual(await seen(), ['32', [false], warning]);
+      assert.deepEqual((await parts.client.list(DEVICECLASSES)).items, []);
+      await assert.rejects(parts.client.create(DEVICECLASSES, { metadata: { name: 'a' } }), { code: 404 });
+    } finally {
+      registry.serve(36);
+    }
+    assert.deepEqual(await seen(), ['36', [true], null]);
+  });
 
   it('says with text that there is no such page, and with a Status below built-in groups', async () => {
     const widgets = { group: 'example.com', version: 'v1', resource: 'widgets', kind: 'Widget', namespaced: true };
