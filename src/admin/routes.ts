@@ -14,6 +14,7 @@ import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
 import { answerConflicts, CONFLICTS_PATH, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
 import { DASHBOARD_PATH, type Dashboard } from './dashboard.js';
 import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from './history-endpoint.js';
+import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
@@ -63,6 +64,7 @@ export interface AdminDeps {
   readonly dashboard: Dashboard;
   /** Turns a certificate into a token for some hours. */
   readonly sessions: Pick<Sessions, 'issue'>;
+  readonly oidc: LoginDeps;
 }
 
 export const createAdminApi = (deps: AdminDeps): PathExtension => ({
@@ -93,6 +95,7 @@ function anonymousRoutes(deps: AdminDeps): Route[] {
   return [
     join(JOIN_PATH),
     join(WITNESS_PATH),
+    ...loginRoutes(deps.oidc),
     {
       methods: ['GET'],
       path: CA_PATH,

@@ -21,7 +21,6 @@ import { ResourceMetrics } from '../control/apiserver/resourcemetrics/resource-m
 import { DEFAULT_SAMPLER, UsageSampler, type SamplerOptions } from '../control/apiserver/resourcemetrics/sampler.js';
 import type { ObjectReads } from '../control/apiserver/reads/object-reads.js';
 import type { Authenticator } from '../security/authn/authenticator.js';
-import type { Sessions } from '../security/authn/sessions.js';
 import type { Authorizer } from '../security/authz/authorizer.js';
 import { meshKeysOf } from '../p2p/libp2p/identity.js';
 import type { PeerId } from '../p2p/transport.js';
@@ -156,6 +155,7 @@ export function createApi(
               past: (key) => replica.past(key),
               fresh: () => reads.fresh(undefined),
               sessions: pipeline.sessions,
+              oidc: pipeline.oidc,
             },
             {
               clock,
@@ -212,7 +212,7 @@ function createExtension(
   client: InProcessClient,
   importImage: (archive: Readable) => Promise<readonly string[]>,
   warnings: () => readonly string[],
-  { sessions, ...history }: HistoryDeps & { readonly sessions: Sessions },
+  { sessions, oidc, ...history }: HistoryDeps & Pick<ApiPipeline, 'sessions' | 'oidc'>,
   logs: LogsDeps,
 ): PathExtension {
   const { clock, random } = base;
@@ -299,6 +299,7 @@ function createExtension(
       },
     }),
     sessions,
+    oidc,
     dashboard: new Dashboard({ self: membership.self.name, peers: () => dashboardPeers(membership) }),
     chaos: {
       ...base,

@@ -4,6 +4,7 @@ import { delimiter, join } from 'node:path';
 import type { Command } from 'commander';
 import { HttpClient, type HttpClientOptions } from '../client/http-client.js';
 import type { CliContext } from './context.js';
+import { runExecPlugin } from './exec-plugin.js';
 import { CliError } from './failure.js';
 import { credentialsOf, readKubeconfig, type Credentials } from './kubeconfig.js';
 
@@ -87,8 +88,9 @@ function look(file: string): 'readable' | 'forbidden' | 'absent' {
 
 /** Server and identity that the flags mean. */
 export function credentialsFor(flags: ConnectionFlags, context: CliContext): Credentials {
-  const found = credentialsOf(readKubeconfig(kubeconfigFiles(flags, context)), flags.context);
-  return { ...found, server: flags.server ?? found.server };
+  const { exec, ...found } = credentialsOf(readKubeconfig(kubeconfigFiles(flags, context)), flags.context);
+  const cluster = { ...found, server: flags.server ?? found.server };
+  return exec ? { ...cluster, ...runExecPlugin(exec, cluster, context) } : cluster;
 }
 
 /** A client for the cluster that the flags mean. Warnings of the server go to the error output unless the overrides say otherwise. */

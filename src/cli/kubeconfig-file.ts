@@ -42,11 +42,15 @@ const listOf = (content: Content, list: string): readonly Named[] =>
 
 /** Pure; the context becomes the current one. */
 export function withContext(content: Content, name: string, { server, ca, cert, key }: ContextCredentials): Content {
-  const values = {
+  return withEntries(content, name, {
     clusters: { server, 'certificate-authority-data': ca },
     users: { 'client-certificate-data': cert, 'client-key-data': key },
     contexts: { cluster: name, user: name },
-  };
+  });
+}
+
+/** As {@link withContext}, for any credential. */
+export function withEntries(content: Content, name: string, values: Record<keyof typeof LISTS, object>): Content {
   const changed = withoutContext(content, name);
   for (const [list, kind] of Object.entries(LISTS)) {
     changed[list] = [...listOf(changed, list), { name, [kind]: values[list as keyof typeof LISTS] }];

@@ -5,6 +5,7 @@
 import { dirname, resolve } from 'node:path';
 import { parse as parseYaml } from 'yaml';
 import { readTextFile } from '../base/text.js';
+import type { ExecPlugin } from './exec-plugin.js';
 import { CliError, systemText } from './failure.js';
 import { isRecord } from '../base/is-record.js';
 
@@ -16,6 +17,8 @@ export interface Credentials {
   readonly cert?: string;
   readonly key?: string;
   readonly token?: string;
+  /** Gives the credential; not run yet. */
+  readonly exec?: ExecPlugin;
   readonly serverName?: string;
   readonly insecureSkipTlsVerify?: boolean;
 }
@@ -81,6 +84,15 @@ function collect(list: unknown, key: string, dir: string, into: Map<string, Entr
 
 /** The server and identity of a context; the current one unless named. Throws a {@link CliError}. */
 export function credentialsOf(config: Kubeconfig, contextName = config.currentContext): Credentials {
+  const cluster = clusterOf(config, contextName);
+  const userName = textOf(config.contexts.get(contextName)?.fields['user']) ?? '';
+  const user = config.users.get(userName);
+  if (userName && !user) throw new CliError(`user "${userName}" does not exist`);
+  return { ...cluster, ...(user ? identityOf(user, userName) : {}) };
+}
+
+/** The server of a context, without its user. Throws a {@link CliError}. */
+export function clusterOf(config: Kubeconfig, contextName: string): Credentials {
   if (contextName === '') throw new CliError('the kubeconfig has no current-context');
   const context = config.contexts.get(contextName);
   if (!context) throw new CliError(`context "${contextName}" does not exist`);
@@ -89,9 +101,6 @@ export function credentialsOf(config: Kubeconfig, contextName = config.currentCo
   if (!cluster) throw new CliError(`cluster "${clusterName}" does not exist`);
   const server = textOf(cluster.fields['server']);
   if (server === undefined) throw new CliError(`cluster "${clusterName}" has no server`);
-  const userName = textOf(context.fields['user']) ?? '';
-  const user = config.users.get(userName);
-  if (userName && !user) throw new CliError(`user "${userName}" does not exist`);
   const serverName = textOf(cluster.fields['tls-server-name']);
   const ca = pemOf(cluster, 'certificate-authority');
   return {
@@ -100,15 +109,16 @@ export function credentialsOf(config: Kubeconfig, contextName = config.currentCo
     ...(ca === undefined ? {} : { ca }),
     ...(serverName === undefined ? {} : { serverName }),
     ...(cluster.fields['insecure-skip-tls-verify'] === true ? { insecureSkipTlsVerify: true } : {}),
-    ...(user ? identityOf(user, userName) : {}),
   };
 }
 
-function identityOf(user: Entry, name: string): Pick<Credentials, 'cert' | 'key' | 'token'> {
-  for (const unsupported of ['exec', 'auth-provider', 'username']) {
+function identityOf(user: Entry, name: string): Pick<Credentials, 'cert' | 'key' | 'token' | 'exec'> {
+  const { exec } = user.fields;
+  if (isRecord(exec)) return { exec: { fields: exec, dir: user.dir } };
+  for (const unsupported of ['auth-provider', 'username']) {
     if (user.fields[unsupported] !== undefined) {
       throw new CliError(
-        `user "${name}" signs in by "${unsupported}", which is not supported: use a certificate or a token`,
+        `user "${name}" signs in by "${unsupported}", which is not supported: use a certificate, a token or a credential plugin`,
       );
     }
   }

@@ -23,6 +23,7 @@ const COMMANDS: readonly Entry[] = [
   { name: 'check', summary: 'Run preflight checks', load: () => import('./commands/check.js') },
   { name: 'agent', summary: 'Run the agent in the foreground', load: () => import('./commands/agent.js') },
   { name: 'ui', summary: 'Open the dashboard, signed in', load: () => import('./commands/ui.js') },
+  { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
   { name: 'token', summary: 'Create, list and revoke join tokens', load: () => import('./commands/token.js') },
   { name: 'peer', summary: 'List and remove registered peers', load: () => import('./commands/peer.js') },
   {

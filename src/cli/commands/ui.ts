@@ -1,9 +1,8 @@
 /** `skein ui`: opens the dashboard as the user of the kubeconfig. */
 import type { Command } from 'commander';
 import { openInBrowser } from '../browser.js';
-import { addConnectionOptions, connect, kubeconfigFiles, type ConnectionFlags } from '../connection.js';
+import { addConnectionOptions, connect, credentialsFor, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { credentialsOf, readKubeconfig } from '../kubeconfig.js';
 
 type Flags = ConnectionFlags & { readonly open: boolean };
 
@@ -29,7 +28,7 @@ export function configure(command: Command, context: CliContext): void {
 
 async function addressOf(flags: Flags, context: CliContext): Promise<string> {
   const { client } = await connect(flags, context);
-  const { token: own, server } = credentialsOf(readKubeconfig(kubeconfigFiles(flags, context)), flags.context);
+  const { token: own, server } = credentialsFor(flags, context);
   const { connection } = client;
   // The address at which others reach the peer, unless one was asked for: on the peer's own machine the kubeconfig names the loopback.
   const { self, peers } = await connection.json<Peers>({ path: '/ui/peers' });

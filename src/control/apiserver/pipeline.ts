@@ -7,6 +7,9 @@ import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
+import { AUTHENTICATION_NAMESPACE } from '../../api/authentication/login.js';
+import { CONFIGMAPS } from '../../api/resource.js';
+import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { KindRegistry } from '../../api/schema/registry.js';
 import type { AdmissionChain } from '../../security/admission/admission.js';
 import {
@@ -16,6 +19,7 @@ import {
 } from '../../security/admission/default-plugins.js';
 import type { ServiceAllocation } from '../../security/admission/service-allocation.js';
 import { Authenticator } from '../../security/authn/authenticator.js';
+import { Oidc } from '../../security/authn/oidc/oidc.js';
 import { Sessions } from '../../security/authn/sessions.js';
 import { NO_OPINION, type Authorizer } from '../../security/authz/authorizer.js';
 import { createClusterAuthorization } from '../../security/authz/cluster-authorizer.js';
@@ -106,6 +110,7 @@ export interface ApiPipeline {
   readonly client: InProcessClient;
   readonly serviceAccounts: ServiceAccounts;
   readonly sessions: Sessions;
+  readonly oidc: Oidc;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
   readonly aggregation: Aggregation;
@@ -132,7 +137,13 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
   const serviceAccounts = createServiceAccounts({ ...deps, lookups }, options);
   const isRevoked = (peer: string) => store.get(revokedPeerKey(peer)) !== undefined;
   const sessions = new Sessions({ clock, clusterSecret: deps.clusterSecret, isRevoked });
-  const authenticator = new Authenticator([serviceAccounts.authenticator, sessions], isRevoked);
+  const configMaps = {
+    get: (name: string) => lookups.get('', 'configmaps', AUTHENTICATION_NAMESPACE, name) as ConfigMap | undefined,
+    write: (map: ConfigMap): Promise<unknown> =>
+      map.metadata.resourceVersion ? client.update(CONFIGMAPS, map) : client.create(CONFIGMAPS, map),
+  };
+  const oidc = new Oidc({ clock, log, configMaps }, serviceAccounts.audiences);
+  const authenticator = new Authenticator([serviceAccounts.authenticator, sessions, oidc], isRevoked);
   const { authorizer, followed } = createClusterAuthorization(store);
   writes.useAuthorizer(authorizer);
   const webhooks = createWebhooks({
@@ -159,18 +170,20 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
   });
   const admitting = webhooks.stage.wrap(store);
   const indexes = [aggregation.followed, ...fairness.followed(), ...followed, ...webhooks.followed, ...writes.followed];
+  const client = new InProcessClient({
+    store: admitting,
+    reads,
+    random,
+    serviceAccounts,
+    metrics,
+    features: registry.features,
+  });
   return {
     reads,
-    client: new InProcessClient({
-      store: admitting,
-      reads,
-      random,
-      serviceAccounts,
-      metrics,
-      features: registry.features,
-    }),
+    client,
     serviceAccounts,
     sessions,
+    oidc,
     authenticator,
     authorizer,
     aggregation,

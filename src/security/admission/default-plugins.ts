@@ -7,6 +7,7 @@
  */
 import type { Random } from '../../base/random.js';
 import { AdmissionChain, type AdmissionPlugin } from './admission.js';
+import { authenticationConfiguration } from './authentication-configuration.js';
 import { certificateRequestAdmission } from './certificates.js';
 import { defaultIngressClass } from './default-ingress-class.js';
 import { defaultTolerationSeconds, type DefaultTolerationOptions } from './default-toleration-seconds.js';
@@ -69,6 +70,7 @@ export function createDefaultAdmission(
     externalIps,
     // Upstream asks while it stores as well.
     rbacEscalation,
+    authenticationConfiguration,
     // Last: what is refused is not charged.
     new ResourceQuotaAdmission(),
   ]);

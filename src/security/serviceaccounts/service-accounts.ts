@@ -33,6 +33,8 @@ export interface OpenIdDocuments {
 
 export interface ServiceAccounts {
   readonly lookups: ObjectLookups;
+  /** What tokens for the API are made out to. */
+  readonly audiences: readonly string[];
   readonly requests: TokenRequests;
   readonly issuer: TokenIssuer;
   readonly authenticator: ServiceAccountAuthenticator;
@@ -51,6 +53,7 @@ export function createServiceAccounts(
   const { maxTokenSeconds } = options;
   return {
     lookups,
+    audiences,
     issuer,
     requests: new TokenRequests(
       { ...deps, issuer },

@@ -1,11 +1,13 @@
-/** The namespace of the ServiceAccount that a token stands for; undefined for everybody else. */
-export function homeOf(token: string | undefined): string | undefined {
-  const claims = token?.split('.')[1];
-  if (claims === undefined) return undefined;
+/** What a JWT says of itself, not verified; nothing for other tokens. */
+export function claimsOf(token: string | undefined): Readonly<Record<string, unknown>> {
+  const claims = token?.split('.')[1] ?? '';
   try {
-    const { sub } = JSON.parse(atob(claims.replaceAll('-', '+').replaceAll('_', '/'))) as { sub?: string };
-    return /^system:serviceaccount:([^:]+):/.exec(sub ?? '')?.[1];
+    return { ...(JSON.parse(atob(claims.replaceAll('-', '+').replaceAll('_', '/'))) as object) };
   } catch {
-    return undefined;
+    return {};
   }
 }
+
+/** The namespace of the ServiceAccount that a token stands for; undefined for everybody else. */
+export const homeOf = (token: string | undefined): string | undefined =>
+  /^system:serviceaccount:([^:]+):/.exec(String(claimsOf(token)['sub']))?.[1];

@@ -1,5 +1,6 @@
 /** Requests to the API as the user who signed in. */
 import { signal } from '@preact/signals';
+import { LOGIN_TOKEN_PATH, type GrantedTokens } from '../../api/authentication/login.js';
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { PeerLink } from './peer-link.js';
 
@@ -27,6 +28,7 @@ export interface Ask {
 }
 
 const TOKEN = 'skein.token';
+const REFRESH_TOKEN = 'skein.refresh-token';
 
 /** As a browser's storage. */
 export interface Keep {
@@ -43,6 +45,7 @@ export class Api {
   readonly token = signal<string | undefined>(undefined);
   /** What the server warned of with the last write. */
   readonly warnings = signal<readonly string[]>([]);
+  private renewal: Promise<string | undefined> | undefined;
 
   constructor(
     readonly link: PeerLink,
@@ -51,13 +54,16 @@ export class Api {
     this.token.value = storage.getItem(TOKEN) ?? undefined;
   }
 
-  signIn(token: string): void {
+  signIn(token: string, refreshToken?: string): void {
+    if (refreshToken === undefined) this.storage.removeItem(REFRESH_TOKEN);
+    else this.storage.setItem(REFRESH_TOKEN, refreshToken);
     this.storage.setItem(TOKEN, token);
     this.token.value = token;
   }
 
   signOut(): void {
     this.storage.removeItem(TOKEN);
+    this.storage.removeItem(REFRESH_TOKEN);
     this.token.value = undefined;
   }
 
@@ -78,19 +84,44 @@ export class Api {
     if (method !== 'GET') this.warnings.value = warningsOf(response);
     if (response.ok) return response;
     const failure = await failureOf(response);
+    const renewed = failure.code === 401 && ask.token === undefined ? await this.renewed(token) : undefined;
+    if (renewed !== undefined) return this.request(path, { ...ask, token: renewed });
     // Somebody else may have signed in since.
     if (failure.code === 401 && token === this.token.value && token !== undefined) this.signOut();
     throw failure;
   }
 
+  /** The token in place of one that was refused; undefined when there is none. Requests share one renewal. */
+  private async renewed(refused: string | undefined): Promise<string | undefined> {
+    const refreshToken = this.storage.getItem(REFRESH_TOKEN);
+    if (refreshToken === null) return undefined;
+    if (refused !== this.token.value) return this.token.value;
+    this.renewal ??= this.renew(refreshToken).finally(() => (this.renewal = undefined));
+    return this.renewal;
+  }
+
+  private async renew(refreshToken: string): Promise<string | undefined> {
+    const init = { method: 'POST', headers: { 'Content-Type': 'application/json' }, ...PLAIN };
+    const response = await this.link.request(LOGIN_TOKEN_PATH, { ...init, body: JSON.stringify({ refreshToken }) });
+    // A provider that is away has not ended the session.
+    if (response.status === 429 || response.status >= 500) throw await failureOf(response);
+    const tokens = response.ok ? ((await response.json()) as GrantedTokens) : undefined;
+    if (tokens === undefined || this.storage.getItem(REFRESH_TOKEN) !== refreshToken) return undefined;
+    this.signIn(tokens.idToken, tokens.refreshToken ?? refreshToken);
+    return tokens.idToken;
+  }
+
   /** Of that peer, and no other. */
   async jsonAt<T>(url: string, path: string, ended: AbortSignal): Promise<T> {
-    const headers = { Accept: 'application/json', Authorization: `Bearer ${this.token.value ?? ''}` };
+    const token = this.token.value;
+    const headers = { Accept: 'application/json', Authorization: `Bearer ${token ?? ''}` };
     const response = await this.link.requestOf(url, path, {
       headers,
       signal: ended,
       ...PLAIN,
     });
+    // These are polled, so the next one has the new token.
+    if (response.status === 401 && url === this.link.current.value.url) await this.renewed(token);
     if (!response.ok) throw await failureOf(response);
     return (await response.json()) as T;
   }

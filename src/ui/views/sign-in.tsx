@@ -1,7 +1,9 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
+import type { LoginSettings } from '../../api/authentication/login.js';
 import { useApp } from '../app.js';
 import { ApiFailure } from '../net/api.js';
+import { beginSignIn, finishSignIn, loginSettings } from '../net/oidc.js';
 import { Failure } from '../parts/failure.js';
 import { Mark } from '../parts/mark.js';
 
@@ -11,11 +13,21 @@ export function SignIn(): JSX.Element {
   const [failure, setFailure] = useState<unknown>();
   const [busy, setBusy] = useState(false);
 
-  const submit = async (event: Event) => {
-    event.preventDefault();
+  const [provider, setProvider] = useState<LoginSettings>();
+
+  const attempt = async (work: () => Promise<void>) => {
     setBusy(true);
     setFailure(undefined);
-    const wanted = token.trim();
+    try {
+      await work();
+    } catch (error) {
+      setFailure(error);
+    } finally {
+      setBusy(false);
+    }
+  };
+
+  const signIn = async (wanted: string, refused: string, refreshToken?: string) => {
     try {
       // Of everybody who is somebody; a wrong token is refused here.
       await api.json('/apis/authentication.k8s.io/v1/selfsubjectreviews', {
@@ -23,24 +35,42 @@ export function SignIn(): JSX.Element {
         body: { apiVersion: 'authentication.k8s.io/v1', kind: 'SelfSubjectReview' },
         token: wanted,
       });
-      api.signIn(wanted);
     } catch (error) {
-      setFailure(
-        error instanceof ApiFailure && error.code === 401
-          ? new Error('This token is not valid. It may have expired.')
-          : error,
-      );
-    } finally {
-      setBusy(false);
+      throw error instanceof ApiFailure && error.code === 401 ? new Error(refused) : error;
     }
+    api.signIn(wanted, refreshToken);
   };
+
+  const submit = (event: Event) => {
+    event.preventDefault();
+    void attempt(() => signIn(token.trim(), 'This token is not valid. It may have expired.'));
+  };
+
+  useEffect(() => {
+    loginSettings(api).then(setProvider, setFailure);
+    void attempt(async () => {
+      const tokens = await finishSignIn(api, sessionStorage);
+      const refused = "The identity provider signed you in, but the cluster's rules refuse your token.";
+      if (tokens) await signIn(tokens.idToken, refused, tokens.refreshToken);
+    });
+  }, [api]);
 
   return (
     <main class="sign-in">
-      <form onSubmit={(event) => void submit(event)}>
+      <form onSubmit={submit}>
         <h1>
           <Mark /> skein
         </h1>
+        {provider && (
+          <button
+            type="button"
+            class="primary"
+            disabled={busy}
+            onClick={() => void attempt(() => beginSignIn(provider, sessionStorage))}
+          >
+            Continue with {new URL(provider.issuer).host}
+          </button>
+        )}
         <label for="token">Token</label>
         <input
           id="token"
@@ -53,7 +83,7 @@ export function SignIn(): JSX.Element {
           onInput={({ currentTarget }) => setToken(currentTarget.value)}
         />
         {failure === undefined ? undefined : <Failure failure={failure} />}
-        <button type="submit" class="primary" disabled={busy}>
+        <button type="submit" class={provider ? undefined : 'primary'} disabled={busy}>
           Sign in
         </button>
         <p class="quiet">

@@ -104,7 +104,7 @@ export async function startCluster(
     /** How nodes are reached, for logs and the like. */
     readonly dialer?: NodeDialer;
     readonly limits?: Pick<ApiServerOptions, 'bodyBytes' | 'bodyMs' | 'clientBodyBytes' | 'idleMs' | 'watch'>;
-    readonly extension?: PathExtension;
+    readonly extension?: PathExtension | ((pipeline: ApiPipeline) => PathExtension);
     /** Seats of all priority levels together. */
     readonly seats?: number;
   } = {},
@@ -131,10 +131,11 @@ export async function startCluster(
   if (kubelets) registerMetricsKinds(registry);
   const sampler = kubelets && new UsageSampler({ clock: systemClock, kubelets });
   const resourceMetrics = sampler && new ResourceMetrics({ reads, clock: systemClock, sampler });
+  const extension = typeof options.extension === 'function' ? options.extension(pipeline) : options.extension;
   const server = new ApiServer(
     {
       ...pipeline.server,
-      ...(options.extension ? { extension: options.extension } : {}),
+      ...(extension ? { extension } : {}),
       ...(options.seats ? { fairness: new Fairness(systemClock, { ...DEFAULT_FAIRNESS, seats: options.seats }) } : {}),
       ...(options.spawnFront ? { spawnFront: options.spawnFront } : {}),
       ...(options.dialer

@@ -72,7 +72,7 @@ current-context: x
     assert.throws(failing('kind: Config'), /the kubeconfig has no current-context/);
     assert.throws(failing(config(''), 'nope'), /context "nope" does not exist/);
     assert.throws(failing(config('').replace('cluster: c', 'cluster: d')), /cluster "d" does not exist/);
-    assert.throws(failing(config('exec: {command: aws}')), /signs in by "exec", which is not supported/);
+    assert.throws(failing(config('auth-provider: {name: gcp}')), /signs in by "auth-provider", which is not supported/);
     assert.throws(failing(config(`client-key-data: ${base64('K')}`)), /needs both/);
     assert.throws(failing(config('tokenFile: nope')), /unable to read .*nope: open .*nope: no such file or directory/);
     assert.throws(

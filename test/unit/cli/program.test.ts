@@ -29,6 +29,7 @@ Commands:
   check           Run preflight checks
   agent           Run the agent in the foreground
   ui              Open the dashboard, signed in
+  login           Sign in with an OIDC identity provider
   token           Create, list and revoke join tokens
   peer            List and remove registered peers
   kubeconfig      Print the kubeconfig of the administrator
