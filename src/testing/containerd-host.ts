@@ -2,7 +2,7 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -37,6 +37,8 @@ export async function startContainerd(
   const version = await promisify(execFile)('containerd', ['--version']).catch(() => undefined);
   if (!version) return { unavailable: 'containerd is not installed' };
   const directory = await mkdtemp(join(tmpdir(), 'skein-containerd-'));
+  // As containerd's own state directory: root of a user namespace must reach its bundle.
+  await chmod(directory, 0o711);
   const address = join(directory, 'containerd.sock');
   const config = join(directory, 'config.toml');
   await writeFile(

@@ -14,6 +14,7 @@ const OPERATIONS = {
   removeSandbox: 'remove_podsandbox',
   createContainer: 'create_container',
   startContainer: 'start_container',
+  updateContainer: 'update_container',
   stopContainer: 'stop_container',
   removeContainer: 'remove_container',
   stats: 'container_stats',

@@ -40,6 +40,10 @@ export interface SandboxConfig extends PodIdentity {
   readonly lone?: boolean;
   /** Of the pod's RuntimeClass; absent for the runtime's default. A runtime that does not have it refuses the sandbox. */
   readonly handler?: string | undefined;
+  /** Its containers share a user namespace of their own. Not with `lone`; needs {@link RuntimeFeatures.userNamespaces}. */
+  readonly userNamespace?: boolean;
+  /** Limits of all its containers together, which then are in a cgroup of the pod. Not with `lone`. */
+  readonly limits?: CgroupLimits | undefined;
   readonly sysctls: Readonly<Record<string, string>>;
   readonly dns: {
     readonly servers: readonly string[];
@@ -75,9 +79,12 @@ export interface Mount {
   readonly propagation: 'private' | 'rslave' | 'rshared';
   /** A device, which the container may use as such. */
   readonly isDevice?: boolean;
+  /** An image on this node is mounted, read-only, instead of `hostPath`. Needs {@link RuntimeFeatures.imageVolumes}. */
+  readonly image?: { readonly id: string; readonly subPath: string };
 }
 
-export interface ContainerResources {
+/** What can change while a container runs. */
+export interface CgroupLimits {
   /** CPU shares relative to others (cgroup v1 scale: 1024 is one core). */
   readonly cpuShares: number;
   /** CPU time in microseconds per `cpuPeriodUs`; 0 for no limit. */
@@ -85,6 +92,9 @@ export interface ContainerResources {
   readonly cpuPeriodUs: number;
   /** Bytes; 0 for no limit. */
   readonly memoryLimitBytes: number;
+}
+
+export interface ContainerResources extends CgroupLimits {
   /** -1000 to 1000, as the kernel takes it. */
   readonly oomScoreAdj: number;
 }
@@ -110,6 +120,10 @@ export interface ContainerConfig {
   readonly resources: ContainerResources;
   readonly user: string | undefined;
   readonly groups: readonly number[];
+  /** The user's groups in the image's `/etc/group` are left out. Needs {@link RuntimeFeatures.strictGroups}. */
+  readonly strictGroups?: boolean;
+  /** Nothing in `/proc` and `/sys` is hidden. Only in a user namespace. */
+  readonly unmaskedProc?: boolean;
   readonly privileged: boolean;
   readonly readOnlyRootfs: boolean;
   readonly addCapabilities: readonly string[];
@@ -130,6 +144,34 @@ export interface ContainerConfig {
   readonly tty: boolean;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
+}
+
+export interface ProcessUser {
+  readonly uid: number;
+  readonly gid: number;
+  readonly additionalGids: readonly number[];
+}
+
+/** What a runtime can do on this machine. */
+export interface RuntimeFeatures {
+  readonly userNamespaces: boolean;
+  readonly recursiveReadOnly: boolean;
+  readonly imageVolumes: boolean;
+  readonly strictGroups: boolean;
+  /** Limits of running containers can be changed. */
+  readonly resize: boolean;
+  /** {@link SandboxConfig.limits} */
+  readonly podLimits: boolean;
+  /** RuntimeClass handlers that are known to be there. */
+  readonly handlers?: readonly string[];
+}
+
+export interface ContainerDiskUse {
+  readonly writtenBytes: number;
+  readonly logBytes: number;
+  /** Absent where they were not counted. */
+  readonly writtenInodes?: number | undefined;
+  readonly logInodes?: number | undefined;
 }
 
 export type Warn = (message: string) => void;
@@ -157,6 +199,8 @@ export interface Container {
   /** Human-readable detail of a failure, may be empty. */
   readonly message: string;
   readonly pid: number;
+  /** Who its first process started as; absent where that is not known. */
+  readonly user?: ProcessUser | undefined;
   readonly annotations: Readonly<Record<string, string>>;
 }
 
@@ -234,6 +278,8 @@ export interface Runtime {
   version(): Promise<string>;
   /** Throws {@link RuntimeError} `ERR_RUNTIME_UNREACHABLE` when the engine does not answer. */
   start(): Promise<void>;
+  /** Known once it has started. */
+  features(): RuntimeFeatures;
   /** Leaves everything running. */
   stop(): Promise<void>;
   /** Calls `listener` after every change, until the returned function is called. */
@@ -246,12 +292,16 @@ export interface Runtime {
 
   /** Makes and starts the sandbox and attaches it to the network. A failure leaves nothing behind. */
   runSandbox(config: SandboxConfig): Promise<Sandbox>;
+  /** Only for a sandbox that was made with limits. */
+  updateSandbox(id: string, limits: CgroupLimits): Promise<void>;
   stopSandbox(id: string): Promise<void>;
   removeSandbox(id: string): Promise<void>;
 
   /** `warn` is told of settings that this machine cannot enforce, such as a memory limit without the memory cgroup. */
   createContainer(config: ContainerConfig, warn?: Warn): Promise<string>;
   startContainer(id: string): Promise<void>;
+  /** Changes the limits of a running container. A limit cannot be removed. */
+  updateContainer(id: string, limits: CgroupLimits): Promise<void>;
   /** Asks it to stop and kills it after `graceSeconds`. Resolves when it is gone. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;
   removeContainer(id: string): Promise<void>;
@@ -267,7 +317,7 @@ export interface Runtime {
   /** CPU and memory use; undefined when it does not run. */
   stats(id: string): Promise<{ readonly cpuNanoseconds: number; readonly memoryBytes: number } | undefined>;
   /** What it has written outside of volumes; undefined when it does not exist or that cannot be told. Not cheap. */
-  diskUse(id: string): Promise<{ readonly writtenBytes: number; readonly logBytes: number } | undefined>;
+  diskUse(id: string, countInodes?: boolean): Promise<ContainerDiskUse | undefined>;
 
   imageStatus(reference: string): Promise<Image | undefined>;
   listImages(): Promise<readonly Image[]>;

@@ -28,6 +28,7 @@ describe('native programs', () => {
       start: nativeProgram('start', architecture),
       'log-writer': nativeProgram('log-writer', architecture),
       relay: nativeProgram('relay', architecture),
+      mounter: nativeProgram('mounter', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {
       // Older kernels clear the rest of a part's last page in the file, and kill the program when there is no such page.

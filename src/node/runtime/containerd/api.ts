@@ -15,7 +15,7 @@ const MESSAGES = {
   Plugins: { plugins: [1, 'Plugin*'] },
 
   Runtime: { name: [1, 'string'], options: [2, 'Any'] },
-  RuncOptions: { binaryName: [6, 'string'], systemdCgroup: [9, 'bool'] },
+  RuncOptions: { ioUid: [4, 'uint32'], ioGid: [5, 'uint32'], binaryName: [6, 'string'], systemdCgroup: [9, 'bool'] },
   Container: {
     id: [1, 'string'],
     labels: [2, 'map'],
@@ -56,6 +56,7 @@ const MESSAGES = {
   },
   Tasks: { tasks: [1, 'Process*'] },
   Kill: { containerId: [1, 'string'], execId: [2, 'string'], signal: [3, 'uint32'], all: [4, 'bool'] },
+  UpdateTask: { containerId: [1, 'string'], resources: [2, 'Any'] },
   Exec: {
     containerId: [1, 'string'],
     stdin: [2, 'string'],
@@ -147,12 +148,14 @@ export const METHODS = {
   deleteTask: tasks('Delete', 'ProcessRef', 'Ended'),
   deleteProcess: tasks('DeleteProcess', 'ProcessRef', 'Ended'),
   kill: tasks('Kill', 'Kill', 'Empty'),
+  updateTask: tasks('Update', 'UpdateTask', 'Empty'),
   exec: tasks('Exec', 'Exec', 'Empty'),
   resize: tasks('ResizePty', 'Resize', 'Empty'),
   closeIo: tasks('CloseIO', 'CloseIo', 'Empty'),
   wait: tasks('Wait', 'ProcessRef', 'Waited'),
 
   prepareSnapshot: snapshots('Prepare', 'Snapshot', 'Mounts'),
+  viewSnapshot: snapshots('View', 'Snapshot', 'Mounts'),
   snapshotMounts: snapshots('Mounts', 'Snapshot', 'Mounts'),
   statSnapshot: snapshots('Stat', 'Snapshot', 'Empty'),
   commitSnapshot: snapshots('Commit', 'CommitSnapshot', 'Empty'),

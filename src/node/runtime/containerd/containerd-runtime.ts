@@ -14,10 +14,12 @@ import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { systemCommand, type Command } from '../../../host/command.js';
 import { readCgroup } from '../cgroup-use.js';
+import { PodCgroups } from '../pod-cgroups.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
 import { RuntimeError } from '../runtime.js';
 import type {
+  CgroupLimits,
   Container,
   ContainerConfig,
   ExecOptions,
@@ -27,11 +29,12 @@ import type {
   PodNetwork,
   Runtime,
   RuntimeEvent,
+  RuntimeFeatures,
   Sandbox,
   SandboxConfig,
   Warn,
 } from '../runtime.js';
-import { METHODS, timestampMs, type Timestamp } from './api.js';
+import { jsonAny, METHODS, timestampMs, type Timestamp } from './api.js';
 import { ContainerdClient, unlessGone } from './client.js';
 import { Commands } from './commands.js';
 import { Containers, hasEnded, isRunning, mayWriteLog, type TrackedContainer } from './containers.js';
@@ -45,6 +48,8 @@ import { Records } from './records.js';
 import type { RegistrySettings } from './registry/download.js';
 import { Sandboxes } from './sandboxes.js';
 import { SharedMemory } from './shared-memory.js';
+import { limitsOf, type Host } from './specification.js';
+import { StagedMounts } from '../staged-mounts.js';
 import { discardTask, KILL_MS } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
 
@@ -80,6 +85,7 @@ type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: r
 const NAMESPACE = 'skein';
 const LOG: LogLimits = { maxBytes: 10 << 20, maxFiles: 5 };
 const SIGKILL = 9;
+const RESOURCES_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
 
 export class ContainerdRuntime implements Runtime {
   readonly name = 'containerd';
@@ -88,11 +94,14 @@ export class ContainerdRuntime implements Runtime {
   private readonly containers: Containers;
   private readonly launcher: Launcher;
   private readonly sharedMemory: SharedMemory;
+  private readonly staging: StagedMounts;
+  private readonly podCgroups: PodCgroups;
   private readonly commands: Commands;
   private readonly sandboxes: Sandboxes;
   private readonly resolvConfs: ResolvConfFiles;
   private readonly listeners = new Set<(event: RuntimeEvent) => void>();
   private readonly namespace: string;
+  private host: Host | undefined;
   private abort: AbortController | undefined;
   private following: Promise<void> | undefined;
 
@@ -112,7 +121,10 @@ export class ContainerdRuntime implements Runtime {
     const { command = systemCommand } = deps;
     const sharedMemory = new SharedMemory(command, join(stateDirectory, 'shm'), scope);
     this.sharedMemory = sharedMemory;
-    this.launcher = new Launcher({ ...deps, client, images, containers, command, sharedMemory }, settings);
+    const staging = new StagedMounts(command, join(stateDirectory, 'mounts'));
+    this.staging = staging;
+    this.podCgroups = new PodCgroups(command, join(stateDirectory, 'pod-cgroups'));
+    this.launcher = new Launcher({ ...deps, client, images, containers, command, sharedMemory, staging }, settings);
     this.commands = new Commands(client, deps.clock, (id) => records.folderOf(id));
     this.sandboxes = new Sandboxes(deps, containers, stateDirectory);
     this.resolvConfs = new ResolvConfFiles(stateDirectory);
@@ -123,9 +135,16 @@ export class ContainerdRuntime implements Runtime {
     return version.replace(/^v/, '').split(/[~+]/)[0] ?? version;
   }
 
+  features(): RuntimeFeatures {
+    const { userNamespaces = false, recursiveReadOnly = false } = this.host ?? {};
+    return { userNamespaces, recursiveReadOnly, imageVolumes: true, strictGroups: true, resize: true, podLimits: true };
+  }
+
   async start(): Promise<void> {
     await this.version();
-    await this.launcher.prepare(await readHost());
+    this.host = await readHost();
+    await this.launcher.prepare(this.host);
+    await this.staging.sweep();
     await this.resolvConfs.prepare();
     await this.sandboxes.lone.load();
     const all = await this.containers.all();
@@ -174,6 +193,7 @@ export class ContainerdRuntime implements Runtime {
     const known = await this.launcher.createSandbox(config, resolvConfPath);
     try {
       const pid = await this.launcher.launch(known);
+      if (config.limits) await this.podCgroups.limit({ id: known.id, uid: config.uid, pid }, config.limits);
       if (!config.hostNetwork) await this.sandboxes.attachNetwork(known.id, pid);
       await this.begin(known, pid);
       return this.sandboxes.sandboxOf(known);
@@ -188,6 +208,10 @@ export class ContainerdRuntime implements Runtime {
     }
   }
 
+  async updateSandbox(id: string, limits: CgroupLimits): Promise<void> {
+    await this.podCgroups.limit(this.sandboxes.sandboxOf(this.needRunning(id)), limits);
+  }
+
   async stopSandbox(id: string): Promise<void> {
     await this.sandboxes.network.detach(id);
     const lone = this.sandboxes.lone.get(id);
@@ -200,6 +224,7 @@ export class ContainerdRuntime implements Runtime {
     await this.sandboxes.network.detach(id);
     if (this.sandboxes.lone.get(id)) await this.sandboxes.lone.remove(id);
     else await this.removeContainer(id);
+    await this.podCgroups.remove(id);
     await this.resolvConfs.remove(path);
   }
 
@@ -232,6 +257,11 @@ export class ContainerdRuntime implements Runtime {
         ? error
         : new RuntimeError('ERR_RUN_CONTAINER', errorText(error), { cause: error });
     }
+  }
+
+  async updateContainer(id: string, limits: CgroupLimits): Promise<void> {
+    const resources = jsonAny(RESOURCES_TYPE, limitsOf(limits, this.launcher.hostFacts()));
+    await this.client.call(METHODS.updateTask, { containerId: this.needRunning(id).id, resources });
   }
 
   async stopContainer(id: string, graceSeconds: number): Promise<void> {
@@ -306,7 +336,9 @@ export class ContainerdRuntime implements Runtime {
     const known = this.containers.get(id);
     if (!known) return undefined;
     const key = { snapshotter: SNAPSHOTTER, key: known.snapshot };
-    const usage = await this.client.call<{ size: number }>(METHODS.snapshotUsage, key).catch(unlessGone);
+    const usage = await this.client
+      .call<{ size: number; inodes: number }>(METHODS.snapshotUsage, key)
+      .catch(unlessGone);
     const folder = this.containers.records.folderOf(id);
     const logs = (await readdir(folder).catch(() => [])).filter((name) => name.startsWith('log'));
     const sizes = await Promise.all(
@@ -317,7 +349,8 @@ export class ContainerdRuntime implements Runtime {
         ),
       ),
     );
-    return usage && { writtenBytes: usage.size, logBytes: sizes.reduce((sum, size) => sum + size, 0) };
+    const logBytes = sizes.reduce((sum, size) => sum + size, 0);
+    return usage && { writtenBytes: usage.size, logBytes, writtenInodes: usage.inodes, logInodes: logs.length };
   }
 
   imageStatus(reference: string): Promise<Image | undefined> {

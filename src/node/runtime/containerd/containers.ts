@@ -7,10 +7,11 @@
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../oom.js';
-import type { ContainerConfig, PodIdentity, SandboxConfig } from '../runtime.js';
+import type { ContainerConfig, PodIdentity, ProcessUser, SandboxConfig } from '../runtime.js';
 import { METHODS, STATUS, timestampMs, type Any, type FileSystemMount, type Timestamp } from './api.js';
 import type { ContainerdClient } from './client.js';
 import type { RunRecord, Records } from './records.js';
+import type { StagedMount } from '../staged-mounts.js';
 import { discardTask, releaseTask } from './tasks.js';
 
 /** What is remembered of a container with it. */
@@ -21,6 +22,12 @@ export interface ContainerMetadata {
   readonly annotations: Readonly<Record<string, string>>;
   /** Its image declares volumes, which are filled before it starts. */
   readonly hasVolumes?: boolean;
+  /** The host's ID for root of the pod's user namespace; absent without one. */
+  readonly firstId?: number | undefined;
+  /** It is in a cgroup of its pod. */
+  readonly inPodCgroup?: boolean | undefined;
+  /** What is mounted for it before it starts. */
+  readonly staged?: readonly StagedMount[];
   /** Of a sandbox. */
   readonly sandbox?: Pick<
     SandboxConfig,
@@ -30,6 +37,7 @@ export interface ContainerMetadata {
   readonly container?: Pick<ContainerConfig, 'sandboxId' | 'name' | 'image' | 'stdin' | 'stdinOnce' | 'tty'> & {
     readonly imageId: string;
     readonly stopSignal: string;
+    readonly user?: ProcessUser;
   };
 }
 
@@ -109,6 +117,11 @@ export class Containers {
 
   find(wanted: (known: TrackedContainer) => boolean): TrackedContainer | undefined {
     return [...this.known.values()].find(wanted);
+  }
+
+  /** See {@link ContainerMetadata.firstId}. */
+  firstIds(): (number | undefined)[] {
+    return Array.from(this.known.values(), ({ facts }) => facts.firstId);
   }
 
   /** Their uids. */

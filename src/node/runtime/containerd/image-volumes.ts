@@ -1,5 +1,5 @@
 /** An image's `VOLUME`s: each is a writable directory that starts with the image's files and is removed with its container. */
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { chown, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { RuntimeError, type Mount } from '../runtime.js';
@@ -25,13 +25,14 @@ export function volumePaths({ config }: ImageConfig, mounts: readonly Mount[]): 
     .toSorted((a, b) => a.length - b.length);
 }
 
-/** Makes the empty directories in the container's own folder. */
-export async function createVolumes(folder: string, paths: readonly string[]): Promise<Mount[]> {
+/** Makes the empty directories in the container's own folder. `owner` is the host's ID of the container's root. */
+export async function createVolumes(folder: string, paths: readonly string[], owner?: number): Promise<Mount[]> {
   if (paths.length > 0) await writeFile(join(folder, LIST), JSON.stringify(paths));
   return Promise.all(
     paths.map(async (containerPath, index): Promise<Mount> => {
       const hostPath = directoryOf(folder, index);
       await mkdir(hostPath, { recursive: true, mode: 0o755 });
+      if (owner !== undefined) await chown(hostPath, owner, owner);
       return { hostPath, containerPath, readOnly: false, propagation: 'private' };
     }),
   );

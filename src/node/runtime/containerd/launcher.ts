@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
@@ -11,7 +11,7 @@ import type { Logger } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
 import { putProgram } from '../../../host/put-program.js';
 import type { LoneSandbox } from '../single-container-sandboxes.js';
-import { RuntimeError, type ContainerConfig, type SandboxConfig, type Warn } from '../runtime.js';
+import { RuntimeError, type ContainerConfig, type ProcessUser, type SandboxConfig, type Warn } from '../runtime.js';
 import { jsonAny, METHODS, type FileSystemMount } from './api.js';
 import { loadDefaultProfile } from './apparmor.js';
 import { alreadyExists, isNotFound, type ContainerdClient } from './client.js';
@@ -29,13 +29,23 @@ import { handlerRuntime, podAnnotations } from './handlers.js';
 import { createVolumes, fillVolumes, volumePaths } from './image-volumes.js';
 import type { ContainerdImages } from './images.js';
 import { ownPlatform } from './manifests.js';
-import { OciProgram, SPEC_TYPE } from './oci-program.js';
+import { MountPlans } from './mount-plans.js';
+import { OciProgram, SPEC_TYPE, withPipeOwner } from './oci-program.js';
 import { checkPropagation } from './propagation.js';
 import type { SharedMemory } from './shared-memory.js';
-import { argumentsOf, containerSpecification, sandboxSpecification, type Host, type Place } from './specification.js';
+import {
+  argumentsOf,
+  containerSpecification,
+  hostMounts,
+  sandboxSpecification,
+  type Host,
+  type Place,
+} from './specification.js';
+import type { StagedMounts } from '../staged-mounts.js';
 import { discardTask } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
-import { findUser, type ContainerUser } from './users.js';
+import { chownStreams, freeRange } from './user-namespaces.js';
+import { findUser } from './users.js';
 import { nativeProgram } from '../../../host/native.js';
 
 export interface LogLimits {
@@ -73,7 +83,10 @@ export interface Joined {
 export class Launcher {
   private host: Host | undefined;
   private ownAppArmor: string | undefined;
-  private readonly users = new Map<string, ContainerUser>();
+  private readonly users = new Map<string, ProcessUser>();
+  /** The first IDs of user namespaces whose sandboxes are being created. */
+  private readonly reserved = new Set<number | undefined>();
+  private readonly plans: MountPlans;
   private readonly program: OciProgram;
 
   constructor(
@@ -85,9 +98,11 @@ export class Launcher {
       readonly log: Logger;
       readonly command: Command;
       readonly sharedMemory: SharedMemory;
+      readonly staging: StagedMounts;
     },
     private readonly settings: LauncherSettings,
   ) {
+    this.plans = new MountPlans(deps);
     this.program = new OciProgram(deps, settings.program, settings.scope);
   }
 
@@ -96,7 +111,9 @@ export class Launcher {
     const { architecture } = ownPlatform();
     const [pause, logs] = [nativeProgram('pause', architecture), nativeProgram('log-writer', architecture)];
     if (!pause || !logs) throw new RuntimeError('ERR_RUNTIME', `no programs for the architecture ${architecture}`);
-    await mkdir(this.sandboxRoot, { recursive: true });
+    // Root of a user namespace could not create the mount points.
+    for (const name of ['proc', 'dev', 'sys']) await mkdir(join(this.sandboxRoot, name), { recursive: true });
+    await chmod(this.sandboxRoot, 0o755);
     await putProgram(join(this.sandboxRoot, 'pause'), pause);
     await putProgram(this.logWriter, logs);
     // In the background: the first pod is not to wait for it.
@@ -129,17 +146,24 @@ export class Launcher {
     const { namespace, name, uid, attempt, annotations } = config;
     const { hostname, hostNetwork, hostPid, hostIpc, shareProcessNamespace } = config;
     const sandbox = { hostname, hostNetwork, hostPid, hostIpc, shareProcessNamespace, resolvConfPath };
-    const facts: ContainerMetadata = { kind: 'sandbox', pod: { namespace, name, uid }, attempt, annotations, sandbox };
-    const spec = sandboxSpecification(id, config, this.sandboxRoot, this.hostFacts());
-    await this.deps.containers.records.make(id);
+    const taken = () => new Set([...this.reserved, ...this.deps.containers.firstIds()]);
+    const firstId = config.userNamespace ? freeRange(taken()) : undefined;
+    const about = { pod: { namespace, name, uid }, attempt, annotations, firstId, inPodCgroup: config.limits && true };
+    const facts: ContainerMetadata = { kind: 'sandbox', ...about, sandbox };
+    const root = firstId === undefined ? this.sandboxRoot : 'rootfs';
+    const spec = sandboxSpecification(id, config, root, this.hostFacts(), firstId);
+    this.reserved.add(firstId);
     try {
-      if (!hostIpc) await this.deps.sharedMemory.create(id);
+      await this.deps.containers.records.make(id);
+      if (!hostIpc) await this.deps.sharedMemory.create(id, firstId);
       const notes = { [GROUP]: id, ...(config.handler === undefined ? {} : podAnnotations('sandbox', id)) };
       return await this.create(id, facts, { ...spec, annotations: notes }, '', config.handler);
     } catch (error) {
       // What stays because containerd is away is swept at the agent's next start.
       await this.remove(id, '').catch(() => undefined);
       throw error;
+    } finally {
+      this.reserved.delete(firstId);
     }
   }
 
@@ -160,22 +184,21 @@ export class Launcher {
     try {
       await checkPropagation(config.mounts);
       const rootfs = await this.fileSystem(id, image.snapshot, image.id);
-      const user = await this.userOf(
-        image.snapshot,
-        rootfs,
-        config.user ?? image.config.config?.User ?? '',
-        config.groups,
-      );
+      const user = await this.userOf(image.snapshot, rootfs, config.user ?? image.config.config?.User ?? '', config);
       const place = await this.placeOf(folder, lone, joined, processesOf);
       const wanted = config.mounts.filter(({ isDevice }) => isDevice);
       const found = await Promise.all(
         wanted.map(({ hostPath, containerPath, readOnly }) => devicesAt(hostPath, containerPath, readOnly)),
       );
       const devices = [...(config.privileged ? await devicesAt('/dev', '/dev') : []), ...found.flat()];
-      const volumes = await createVolumes(folder, volumePaths(image.config, config.mounts));
+      const volumes = await createVolumes(folder, volumePaths(image.config, config.mounts), place.firstId);
       const host = await this.hostFor(config);
       if (config.resources.memoryLimitBytes > 0 && !host.memoryCgroup) warn?.(NO_MEMORY_CGROUP);
-      const spec = containerSpecification(id, config, image.config, place, { args, user, devices, volumes }, host);
+      const staged = await this.plans.make(id, hostMounts(config, place), place.firstId !== undefined);
+      const stagedAt = (index: number) =>
+        place.firstId !== undefined || staged[index]?.image ? this.deps.staging.pathOf(id, index) : undefined;
+      const program = { args, user, devices, volumes, stagedAt };
+      const spec = containerSpecification(id, config, image.config, place, program, host);
       const { pod, attempt, annotations, sandboxId, name, stdin, stdinOnce, tty } = config;
       const stopSignal = image.config.config?.StopSignal ?? 'SIGTERM';
       const container = { sandboxId, name, image: config.image, imageId: image.id, stdin, stdinOnce, tty, stopSignal };
@@ -184,8 +207,10 @@ export class Launcher {
         pod,
         attempt,
         annotations,
-        container,
+        container: { ...container, user },
         hasVolumes: volumes.length > 0,
+        firstId: place.firstId,
+        ...(staged.length > 0 ? { staged } : {}),
       };
       const group = joined?.facts.kind === 'sandbox' ? { [GROUP]: sandboxId } : {};
       const ofPod = config.handler === undefined ? {} : podAnnotations('container', sandboxId);
@@ -195,6 +220,7 @@ export class Launcher {
       known.rootfs = rootfs;
       return known;
     } catch (error) {
+      await this.plans.remove(id, config.mounts.filter((mount) => mount.image).length);
       await this.remove(id, id);
       throw error instanceof RuntimeError && error.code !== 'ERR_RUNTIME'
         ? error
@@ -212,16 +238,42 @@ export class Launcher {
       ({ mounts: rootfs } = await client.call<{ mounts: readonly FileSystemMount[] }>(METHODS.snapshotMounts, key));
     }
     const streams = facts.kind === 'sandbox' ? {} : await this.streamsOf(id, facts.container);
-    const request = { containerId: id, rootfs, ...streams };
+    let pid: number;
+    try {
+      pid = await this.createTask({ containerId: id, rootfs: await this.stage(known, rootfs), ...streams });
+    } finally {
+      if (facts.staged) await this.deps.staging.release(id);
+    }
+    known.rootfs = undefined;
+    if (facts.firstId !== undefined && facts.container) {
+      await chownStreams(pid, facts.firstId + (facts.container.user?.uid ?? 0));
+    }
+    if (facts.hasVolumes) await fillVolumes(this.deps.command, this.deps.containers.records.folderOf(id), id, pid);
+    return pid;
+  }
+
+  /** Resolves with the root file system as the task mounts it. */
+  private async stage(
+    { id, facts }: TrackedContainer,
+    rootfs: readonly FileSystemMount[],
+  ): Promise<readonly FileSystemMount[]> {
+    const { firstId, staged, container } = facts;
+    // Root of a user namespace cannot reach the data directory.
+    if (!container && firstId !== undefined) return [{ type: 'bind', source: this.sandboxRoot, options: ['rbind'] }];
+    if (!container || !staged) return rootfs;
+    const pid = this.deps.containers.get(container.sandboxId)?.pid ?? 0;
+    return this.plans.stage(id, staged, rootfs, firstId === undefined ? undefined : { pid, firstId });
+  }
+
+  private async createTask(request: { readonly containerId: string; readonly rootfs: unknown }): Promise<number> {
+    const { client } = this.deps;
     const create = () => client.call<{ pid: number }>(METHODS.createTask, request, { code: 'ERR_RUN_CONTAINER' });
     const { pid } = await create().catch(async (error: unknown) => {
       if (!alreadyExists(error)) throw error;
       // An agent that ended just then had made it, and it waits in vain.
-      await discardTask(client, id);
+      await discardTask(client, request.containerId);
       return create();
     });
-    known.rootfs = undefined;
-    if (facts.hasVolumes) await fillVolumes(this.deps.command, this.deps.containers.records.folderOf(id), id, pid);
     return pid;
   }
 
@@ -230,6 +282,7 @@ export class Launcher {
     const gone = (error: unknown): void => {
       if (!isNotFound(error)) throw error;
     };
+    await this.plans.remove(id, containers.get(id)?.facts.staged?.filter(({ image }) => image).length ?? 0);
     await client.call(METHODS.deleteContainer, { id }).catch(gone);
     if (snapshot !== '')
       await client.call(METHODS.removeSnapshot, { snapshotter: SNAPSHOTTER, key: snapshot }).catch(gone);
@@ -254,7 +307,7 @@ export class Launcher {
     return { ...host, appArmor: this.ownAppArmor };
   }
 
-  private hostFacts(): Host {
+  hostFacts(): Host {
     if (!this.host) throw new RuntimeError('ERR_RUNTIME_UNREACHABLE', 'containerd has not answered yet');
     return this.host;
   }
@@ -276,7 +329,7 @@ export class Launcher {
       id,
       image,
       labels: { [SCOPE_LABEL]: this.settings.scope },
-      runtime,
+      runtime: withPipeOwner(runtime, facts.firstId),
       spec: jsonAny(SPEC_TYPE, spec),
       ...(snapshot === '' ? {} : { snapshotter: SNAPSHOTTER, snapshotKey: snapshot }),
       extensions: extensionsOf(facts),
@@ -314,12 +367,12 @@ export class Launcher {
     layers: string,
     rootfs: readonly FileSystemMount[],
     wanted: string,
-    groups: readonly number[],
-  ): Promise<ContainerUser> {
-    const key = [layers, wanted, ...groups].join(' ');
+    { groups, strictGroups = false }: ContainerConfig,
+  ): Promise<ProcessUser> {
+    const key = [layers, wanted, strictGroups, ...groups].join(' ');
     const known = this.users.get(key);
     if (known) return known;
-    const user = await findUser(rootfs, wanted, groups);
+    const user = await findUser(rootfs, wanted, groups, strictGroups);
     if (this.users.size >= MAX_USERS) this.users.clear();
     this.users.set(key, user);
     return user;
@@ -344,6 +397,8 @@ export class Launcher {
       hostIpc,
       sysctls: lone?.sysctls ?? {},
       joins: joined?.pid,
+      firstId: joined?.facts.firstId,
+      podCgroup: joined?.facts.inPodCgroup ? joined.facts.pod.uid : undefined,
       joinsPid: processesOf ?? shares,
       sharedMemory: joined?.facts.kind === 'sandbox' ? this.deps.sharedMemory.pathOf(joined.id) : undefined,
       files: [

@@ -37,6 +37,7 @@ export function containerOf(known: TrackedContainer): Container | undefined {
     reason: ended ? reasonOf(course) : '',
     message: course.failure ?? '',
     pid: running ? pid : 0,
+    user: container.user,
     annotations: facts.annotations,
   };
 }

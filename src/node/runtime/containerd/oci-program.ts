@@ -73,6 +73,14 @@ export class OciProgram {
   }
 }
 
+/** The same runtime for a container in a user namespace: the pipes of its commands belong to the namespace's root. */
+export function withPipeOwner(runtime: { readonly options?: Any }, id: number | undefined): object {
+  if (id === undefined || runtime.options?.typeUrl !== OPTIONS) return runtime;
+  // Protocol buffers that are concatenated are merged.
+  const value = Buffer.concat([runtime.options.value, messages.encode('RuncOptions', { ioUid: id, ioGid: id })]);
+  return { ...runtime, options: { typeUrl: OPTIONS, value } };
+}
+
 export function runtimeOf(
   program: string | undefined,
   systemdCgroup: boolean,

@@ -27,10 +27,18 @@ export class SharedMemory {
     return !existsSync(path) && existsSync(legacy) ? legacy : path;
   }
 
-  async create(sandboxId: string): Promise<void> {
+  /** `owner` is the host's ID of the pod's root. */
+  async create(sandboxId: string, owner = 0): Promise<void> {
     const path = join(this.directory, sandboxId);
     await mkdir(path, { recursive: true, mode: 0o700 });
-    await runOrThrow(this.command, 'mount', ['-t', 'tmpfs', '-o', OPTIONS, 'shm', path]);
+    await runOrThrow(this.command, 'mount', [
+      '-t',
+      'tmpfs',
+      '-o',
+      owner === 0 ? OPTIONS : `${OPTIONS},uid=${owner},gid=${owner}`,
+      'shm',
+      path,
+    ]);
   }
 
   async remove(sandboxId: string): Promise<void> {

@@ -1,8 +1,9 @@
 /** Pure: what a sandbox or a container of ours is in the words of the OCI runtime specification. */
-import type { ContainerConfig, Mount, SandboxConfig } from '../runtime.js';
+import { podCgroupOf } from '../pod-cgroups.js';
+import type { CgroupLimits, ContainerConfig, Mount, ProcessUser, SandboxConfig } from '../runtime.js';
 import type { ImageConfig } from './manifests.js';
 import { defaultProfile, readProfile, type SeccompProfile } from './seccomp.js';
-import type { ContainerUser } from './users.js';
+import { idMappings, IDS_PER_POD } from './user-namespaces.js';
 
 /** What a node allows its containers. */
 export interface Host {
@@ -15,6 +16,8 @@ export interface Host {
   /** The memory controller is enabled; Raspberry Pi OS boots without it. */
   readonly memoryCgroup: boolean;
   readonly swapLimit: boolean;
+  readonly userNamespaces?: boolean;
+  readonly recursiveReadOnly?: boolean;
   /** RLIMIT_NOFILE; absent: containerd's own. */
   readonly openFiles?: number | undefined;
   /** AppArmor has a profile for crun itself. */
@@ -26,7 +29,7 @@ export interface Host {
 }
 
 export interface Namespace {
-  readonly type: 'network' | 'ipc' | 'uts' | 'pid' | 'mount' | 'cgroup';
+  readonly type: 'network' | 'ipc' | 'uts' | 'pid' | 'mount' | 'cgroup' | 'user';
   readonly path?: string;
 }
 
@@ -41,6 +44,10 @@ export interface Place {
   readonly joins?: number | undefined;
   /** The process whose processes it sees. */
   readonly joinsPid?: number | undefined;
+  /** The host's ID for root of the pod's user namespace; absent without one. */
+  readonly firstId?: number | undefined;
+  /** The uid of its pod, if that has a cgroup. */
+  readonly podCgroup?: string | undefined;
   /** What its pod's containers have as shared memory; absent where each has its own. */
   readonly sharedMemory?: string | undefined;
   /** Files that become `/etc/resolv.conf` and `/etc/hostname`. */
@@ -60,10 +67,12 @@ export interface Device {
 
 export interface Program {
   readonly args: readonly string[];
-  readonly user: ContainerUser;
+  readonly user: ProcessUser;
   readonly devices: readonly Device[];
   /** Directories for the image's `VOLUME`s. */
   readonly volumes?: readonly Mount[];
+  /** Where one of {@link hostMounts} is staged, by its index; undefined if it is not. */
+  readonly stagedAt?: (index: number) => string | undefined;
 }
 
 const DEFAULT_PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -140,10 +149,11 @@ function environment(config: ContainerConfig, image: ImageConfig, hostname: stri
 function namespaces(place: Place, cgroupV2: boolean): Namespace[] {
   const { joins, joinsPid, hostNetwork, hostPid, hostIpc } = place;
   const of = (pid: number, type: string) => `/proc/${pid}/ns/${type}`;
-  const own = (type: 'network' | 'ipc' | 'uts', file: string): Namespace[] => [
+  const own = (type: 'network' | 'ipc' | 'uts' | 'user', file: string): Namespace[] => [
     joins === undefined ? { type } : { type, path: of(joins, file) },
   ];
   return [
+    ...(place.firstId === undefined ? [] : own('user', 'user')),
     { type: 'mount' },
     ...(cgroupV2 ? [{ type: 'cgroup' } as const] : []),
     ...own('uts', 'uts'),
@@ -189,7 +199,8 @@ const bindMount = ({ hostPath, containerPath, readOnly, recursive, propagation }
   options: ['rbind', `r${propagation.replace(/^r/, '')}`, readOnly ? (recursive ? 'rro' : 'ro') : 'rw'],
 });
 
-function mountsOf(config: ContainerConfig, place: Place): object[] {
+/** What is mounted from the host besides the base mounts and the image's `VOLUME`s, in order. */
+export function hostMounts(config: ContainerConfig, place: Place): Mount[] {
   const wanted = config.mounts.filter(({ isDevice }) => !isDevice);
   const files = place.files
     .filter(([target]) => !wanted.some(({ containerPath }) => containerPath === target))
@@ -201,8 +212,16 @@ function mountsOf(config: ContainerConfig, place: Place): object[] {
     }));
   // What lies below another mount comes after it.
   const depth = ({ containerPath }: Mount) => containerPath.split('/').filter(Boolean).length;
-  return [...wanted, ...files].toSorted((a, b) => depth(a) - depth(b)).map(bindMount);
+  return [...wanted, ...files].toSorted((a, b) => depth(a) - depth(b));
 }
+
+/** A staged mount is read-only already where it has to be, and in a user namespace it could not be mounted again with other flags. */
+const stagedMount = ({ containerPath, propagation }: Mount, source: string) => ({
+  destination: containerPath,
+  type: 'bind',
+  source,
+  options: ['rbind', `r${propagation.replace(/^r/, '')}`],
+});
 
 /** What is shared with the host needs a root that hears of it. */
 const rootPropagation = (mounts: readonly Mount[]): object => {
@@ -213,12 +232,23 @@ const rootPropagation = (mounts: readonly Mount[]): object => {
 };
 
 /** Pods together weigh as much as the services of the machine. */
-const groupOf = ({ bySystemd }: Host, id: string): string =>
-  bySystemd ? `kubepods.slice:skein:${id}` : `kubepods/${id}`;
+function groupOf({ bySystemd }: Host, id: string, { podCgroup }: Place): string {
+  const shared = bySystemd ? 'kubepods.slice' : 'kubepods';
+  const parent = podCgroup === undefined ? shared : podCgroupOf(podCgroup, bySystemd);
+  return bySystemd ? `${parent}:skein:${id}` : `${parent}/${id}`;
+}
+
+/** The same fields when a container is created and when it is updated. */
+export function limitsOf({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits, host: Host): object {
+  const memory = memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY, memoryLimitBytes);
+  return {
+    cpu: { shares: cpuShares, ...(cpuQuotaUs > 0 ? { quota: cpuQuotaUs, period: cpuPeriodUs } : {}) },
+    // No swap beyond the limit.
+    ...(memory > 0 ? { memory: { limit: memory, ...(host.swapLimit ? { swap: memory } : {}) } } : {}),
+  };
+}
 
 function resourcesOf({ resources, privileged }: ContainerConfig, devices: readonly Device[], host: Host): object {
-  const memory =
-    resources.memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY, resources.memoryLimitBytes);
   return {
     devices: [
       { allow: privileged, access: 'rwm' },
@@ -230,12 +260,7 @@ function resourcesOf({ resources, privileged }: ContainerConfig, devices: readon
         access: readOnly ? 'r' : 'rwm',
       })),
     ],
-    cpu: {
-      shares: resources.cpuShares,
-      ...(resources.cpuQuotaUs > 0 ? { quota: resources.cpuQuotaUs, period: resources.cpuPeriodUs } : {}),
-    },
-    // No swap beyond the limit.
-    ...(memory > 0 ? { memory: { limit: memory, ...(host.swapLimit ? { swap: memory } : {}) } } : {}),
+    ...limitsOf(resources, host),
     // When one process is killed for lack of memory, the whole container is.
     ...(host.cgroupV2 && host.memoryCgroup ? { unified: { 'memory.oom.group': '1' } } : {}),
   };
@@ -246,7 +271,7 @@ export function containerSpecification(
   config: ContainerConfig,
   image: ImageConfig,
   place: Place,
-  { args, user, devices, volumes = [] }: Program,
+  { args, user, devices, volumes = [], stagedAt }: Program,
   host: Host,
 ): object {
   const { privileged } = config;
@@ -255,6 +280,10 @@ export function containerSpecification(
   const seccomp = securityOf(config, capabilities);
   const appArmor = privileged ? 'unconfined' : (config.appArmor ?? host.appArmor);
   const ownNetwork = place.joins === undefined && !place.hostNetwork;
+  const mounts = hostMounts(config, place).map((mount, index) => {
+    const source = stagedAt?.(index);
+    return source === undefined ? bindMount(mount) : stagedMount(mount, source);
+  });
   return {
     ociVersion: '1.0.2',
     root: { path: 'rootfs', readonly: config.readOnlyRootfs },
@@ -273,9 +302,10 @@ export function containerSpecification(
       ...(appArmor === undefined || appArmor === 'unconfined' ? {} : { apparmorProfile: appArmor }),
     },
     // The image's volumes come first, so that none hides a volume of the pod, even through a symbolic link.
-    mounts: [...baseMounts(place, privileged), ...volumes.map(bindMount), ...mountsOf(config, place)],
+    mounts: [...baseMounts(place, privileged), ...volumes.map(bindMount), ...mounts],
     linux: {
-      cgroupsPath: groupOf(host, id),
+      cgroupsPath: groupOf(host, id, place),
+      ...idMappings(place.firstId),
       namespaces: namespaces(place, host.cgroupV2 && !privileged),
       resources: resourcesOf(config, devices, host),
       devices: devices.map(({ path, type, major, minor, fileMode, uid, gid }) => ({
@@ -288,7 +318,7 @@ export function containerSpecification(
         gid,
       })),
       sysctl: { ...(ownNetwork ? NETWORK_SYSCTLS : {}), ...(place.joins === undefined ? place.sysctls : {}) },
-      ...(privileged ? {} : { maskedPaths: MASKED, readonlyPaths: READ_ONLY }),
+      ...(privileged || config.unmaskedProc ? {} : { maskedPaths: MASKED, readonlyPaths: READ_ONLY }),
       ...(seccomp ? { seccomp } : {}),
       ...rootPropagation(config.mounts),
     },
@@ -296,8 +326,16 @@ export function containerSpecification(
 }
 
 /** A program that only waits, and holds what the pod's containers share. */
-export function sandboxSpecification(id: string, config: SandboxConfig, root: string, host: Host): object {
-  const place: Place = { ...config, files: [] };
+export function sandboxSpecification(
+  id: string,
+  config: SandboxConfig,
+  root: string,
+  host: Host,
+  firstId?: number,
+): object {
+  const place: Place = { ...config, files: [], firstId, podCgroup: config.limits && config.uid };
+  // The range must be of groups that the namespace has.
+  const ping = firstId === undefined ? {} : { 'net.ipv4.ping_group_range': `0 ${IDS_PER_POD - 1}` };
   return {
     ociVersion: '1.0.2',
     root: { path: root, readonly: true },
@@ -313,10 +351,11 @@ export function sandboxSpecification(id: string, config: SandboxConfig, root: st
     },
     mounts: baseMounts(place, false),
     linux: {
-      cgroupsPath: groupOf(host, id),
+      cgroupsPath: groupOf(host, id, place),
+      ...idMappings(firstId),
       namespaces: namespaces(place, host.cgroupV2),
       resources: { devices: [{ allow: false, access: 'rwm' }], cpu: { shares: 2 } },
-      sysctl: { ...(config.hostNetwork ? {} : NETWORK_SYSCTLS), ...config.sysctls },
+      sysctl: { ...(config.hostNetwork ? {} : { ...NETWORK_SYSCTLS, ...ping }), ...config.sysctls },
       maskedPaths: MASKED,
       readonlyPaths: READ_ONLY,
     },

@@ -59,6 +59,10 @@ export class EngineContainers {
     }
   }
 
+  async update(id: string, body: object): Promise<void> {
+    await this.engine.dial({ method: 'POST', path: `/containers/${id}/update`, query: {}, body, answer: 'json' });
+  }
+
   /** SIGTERM (or the image's stop signal), the grace period, SIGKILL. */
   async stop(id: string, graceSeconds: number): Promise<void> {
     const seconds = Math.max(0, Math.ceil(graceSeconds));

@@ -9,12 +9,14 @@
  * Guarantees: all state is in the engine (labels), so a restarted agent adopts what runs; a failed `runSandbox` leaves
  * nothing behind; every call but streams ends within its time limit. Safe for concurrent use, also per pod.
  */
+import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { systemCommand, type Command } from '../../../host/command.js';
 import { RuntimeError } from '../runtime.js';
 import type {
+  CgroupLimits,
   Container,
   ContainerConfig,
   ExecOptions,
@@ -22,8 +24,10 @@ import type {
   LogChunk,
   LogOptions,
   PodNetwork,
+  ProcessUser,
   Runtime,
   RuntimeEvent,
+  RuntimeFeatures,
   Sandbox,
   SandboxConfig,
   Warn,
@@ -33,6 +37,7 @@ import { DockerEngine } from './engine.js';
 import { EngineEvents, type ContainerChange } from './events.js';
 import { PLAIN_ENGINE, readFeatures, type EngineFeatures } from './features.js';
 import { findImageDirectory } from './image-store.js';
+import { ImageVolumes } from './image-volumes.js';
 import { DockerImages } from './images.js';
 import { InspectionCache } from './inspection-cache.js';
 import { Inventory } from './inventory.js';
@@ -50,11 +55,15 @@ import { enableGroupKill } from '../oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
 import { openFilesLimit } from '../open-files.js';
 import { PAUSE_IMAGE } from './pause-image.js';
+import { hasKernel } from '../kernel-version.js';
+import { PodCgroups } from '../pod-cgroups.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
+import { StagedMounts } from '../staged-mounts.js';
 import { SandboxNetwork } from '../sandbox-network.js';
 import {
   containerSpecification,
+  limitsOf,
   sandboxSpecification,
   type ContainerSetting,
   type LogLimits,
@@ -63,6 +72,7 @@ import { readDiskUse } from './disk-use.js';
 import { readCgroup } from '../cgroup-use.js';
 import { readStats } from './stats.js';
 import { readLogs, runAttach, runExec } from './streams.js';
+import { StrictUsers, userOfProcess } from './users.js';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -101,11 +111,17 @@ export class DockerRuntime implements Runtime {
   private readonly containers: EngineContainers;
   private readonly resolvConfs: ResolvConfFiles;
   private readonly lone: SingleContainerPods;
+  private readonly podCgroups: PodCgroups;
+  private readonly staging: StagedMounts;
+  private readonly imageVolumes: ImageVolumes;
+  private readonly strictUsers: StrictUsers;
+  /** Of the containers that this process started, by id. */
+  private readonly users = new Map<string, ProcessUser | undefined>();
   private architecture = '';
   private lowestOomScore = -1000;
   private openFiles: number | undefined;
   private directory: Promise<string | undefined> | undefined;
-  private features = PLAIN_ENGINE;
+  private engineFeatures = PLAIN_ENGINE;
 
   constructor(
     private readonly deps: DockerRuntimeDependencies,
@@ -122,7 +138,14 @@ export class DockerRuntime implements Runtime {
     this.containers = new EngineContainers(this.engine, this.inspections, this.inventory, this.scope);
     this.resolvConfs = new ResolvConfFiles(options.stateDirectory);
     const { containers, inspections, images, network } = this;
-    const started = (id: string) => this.killAsGroup(id);
+    this.podCgroups = new PodCgroups(deps.command ?? systemCommand, join(options.stateDirectory, 'pod-cgroups'));
+    this.staging = new StagedMounts(deps.command ?? systemCommand, join(options.stateDirectory, 'mounts'));
+    this.imageVolumes = new ImageVolumes(this.engine, this.staging);
+    this.strictUsers = new StrictUsers(this.engine, this.scope);
+    const started = async (id: string) => {
+      await this.readUser(id);
+      await this.killAsGroup(id);
+    };
     this.lone = new SingleContainerPods(
       { ...deps, containers, inspections, images, network, started },
       options.stateDirectory,
@@ -133,14 +156,27 @@ export class DockerRuntime implements Runtime {
     return (await this.engine.version()).Version;
   }
 
+  features(): RuntimeFeatures {
+    const { recursiveReadOnly, imageMounts = false } = this.engineFeatures;
+    return {
+      userNamespaces: false,
+      recursiveReadOnly: recursiveReadOnly && (!this.isHere || hasKernel(5, 12)),
+      imageVolumes: imageMounts || this.mountsLayers,
+      strictGroups: true,
+      resize: true,
+      podLimits: this.isHere,
+    };
+  }
+
   async start(): Promise<void> {
     this.architecture = (await this.engine.version()).Arch;
     this.lowestOomScore = await lowestOomScore();
     if (this.isHere) this.openFiles = await openFilesLimit(mayRaiseLimits(this.lowestOomScore));
-    this.features = await readFeatures(this.engine);
+    this.engineFeatures = await readFeatures(this.engine);
     await this.resolvConfs.prepare();
+    await this.staging.sweep();
     await this.images.ensurePause(this.architecture);
-    const { remapsUsers, seLinux } = this.features;
+    const { remapsUsers, seLinux } = this.engineFeatures;
     await this.lone.start(this.architecture, !remapsUsers && !seLinux);
     const seen = await this.inspect(undefined);
     const files = seen.map(({ Config }) => Config.Labels[LABEL.resolvConf] ?? '');
@@ -178,6 +214,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async runSandbox(config: SandboxConfig): Promise<Sandbox> {
+    if (config.userNamespace) throw new RuntimeError('ERR_SANDBOX', 'Docker has no user namespaces for single pods');
     const resolvConfPath = await this.resolvConfs.write(config);
     if (this.lone.takes(config)) return this.lone.run(config, resolvConfPath);
     const mode = config.hostNetwork ? 'host' : this.network.managed ? 'bare' : 'bridge';
@@ -187,6 +224,7 @@ export class DockerRuntime implements Runtime {
     try {
       await this.containers.start(id, 'ERR_SANDBOX');
       const seen = await this.inspections.refresh(id);
+      if (config.limits) await this.updateSandbox(id, config.limits);
       if (!config.hostNetwork) await this.attachNetwork(id, seen.State.Pid);
       return sandboxOf(seen, this.network.of(id));
     } catch (error) {
@@ -195,6 +233,10 @@ export class DockerRuntime implements Runtime {
       );
       throw error;
     }
+  }
+
+  async updateSandbox(id: string, limits: CgroupLimits): Promise<void> {
+    await this.podCgroups.limit(sandboxOf(await this.inspections.present(id), undefined), limits);
   }
 
   async stopSandbox(id: string): Promise<void> {
@@ -208,19 +250,34 @@ export class DockerRuntime implements Runtime {
     await this.network.detach(id);
     const labels = this.inspections.get(id)?.Config.Labels ?? {};
     await this.containers.remove(id);
+    await this.podCgroups.remove(id);
     await this.resolvConfs.remove(labels[LABEL.resolvConf]);
   }
 
-  async createContainer(config: ContainerConfig, warn?: Warn): Promise<string> {
+  async createContainer(wanted: ContainerConfig, warn?: Warn): Promise<string> {
+    const config = wanted.strictGroups ? await this.withStrictUser(wanted) : wanted;
+    if (!this.mountsLayers || !config.mounts.some(({ image }) => image)) return this.create(config, warn);
+    return this.imageVolumes.create(config, this.engineFeatures.directory ?? '', (staged) => this.create(staged, warn));
+  }
+
+  private async create(config: ContainerConfig, warn?: Warn): Promise<string> {
     if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting(), warn);
-    const join = joinOf(await this.inspections.known(config.sandboxId));
-    const body = containerSpecification(config, join, this.setting());
+    const place = joinOf(await this.inspections.known(config.sandboxId));
+    const body = containerSpecification(config, place, this.setting());
     const name = containerName(this.scope, config.name, config.pod, config.attempt);
     return this.containers.create(name, body, config.pod.uid, 'ERR_CREATE_CONTAINER', warn);
   }
 
-  startContainer(id: string): Promise<void> {
-    return this.lone.begin(id);
+  async startContainer(id: string): Promise<void> {
+    try {
+      await this.lone.begin(id);
+    } finally {
+      await this.imageVolumes.release(id);
+    }
+  }
+
+  updateContainer(id: string, limits: CgroupLimits): Promise<void> {
+    return this.containers.update(id, limitsOf(limits));
   }
 
   stopContainer(id: string, graceSeconds: number): Promise<void> {
@@ -230,6 +287,8 @@ export class DockerRuntime implements Runtime {
   async removeContainer(id: string): Promise<void> {
     const labels = this.inspections.get(id)?.Config.Labels ?? {};
     await this.containers.remove(id);
+    this.users.delete(id);
+    await this.imageVolumes.release(id);
     await this.lone.forget(id, labels);
   }
 
@@ -270,8 +329,8 @@ export class DockerRuntime implements Runtime {
     return { cpuNanoseconds: Math.round(use.cpuSeconds * 1e9), memoryBytes: use.workingSetBytes };
   }
 
-  diskUse(id: string): ReturnType<Runtime['diskUse']> {
-    return readDiskUse(this.engine, id);
+  diskUse(id: string, countInodes = false): ReturnType<Runtime['diskUse']> {
+    return readDiskUse(this.engine, id, countInodes && this.isHere ? (this.deps.command ?? systemCommand) : undefined);
   }
 
   imageStatus(reference: string): Promise<Image | undefined> {
@@ -300,7 +359,7 @@ export class DockerRuntime implements Runtime {
 
   /** Read once per connection: for each `info` the engine starts three programs to learn their versions. */
   private async knownFeatures(): Promise<EngineFeatures> {
-    return this.features === PLAIN_ENGINE ? readFeatures(this.engine) : this.features;
+    return this.engineFeatures === PLAIN_ENGINE ? readFeatures(this.engine) : this.engineFeatures;
   }
 
   nameImage(id: string, reference: string): Promise<void> {
@@ -339,7 +398,10 @@ export class DockerRuntime implements Runtime {
     ]);
     return {
       sandboxes: [...sandboxes.map((one) => sandboxOf(one, this.network.of(one.Id))), ...lone],
-      containers: containers.map((one) => containerOf(one, this.lone.failureOf(one))),
+      containers: containers.map((one) => ({
+        ...containerOf(one, this.lone.failureOf(one)),
+        user: this.users.get(one.Id),
+      })),
     };
   }
 
@@ -375,18 +437,36 @@ export class DockerRuntime implements Runtime {
 
   private setting(): ContainerSetting {
     const log = this.options.log ?? { maxSize: '10m', maxFiles: 5 };
-    const { scope, openFiles, features } = this;
+    const { scope, openFiles, engineFeatures: features } = this;
     return { log, scope, lowestOomScore: this.lowestOomScore, openFiles, features };
+  }
+
+  private async withStrictUser(config: ContainerConfig): Promise<ContainerConfig> {
+    const image = await this.images.status(config.imageId || config.image);
+    if (!image) throw new RuntimeError('ERR_IMAGE_MISSING', `No such image: ${config.image}`);
+    return { ...config, user: await this.strictUsers.of({ ...config, imageId: image.id }, image.user) };
+  }
+
+  /** With `userns-remap`, the host would show other IDs than the container has. */
+  private async readUser(id: string): Promise<void> {
+    if (!this.isHere || this.engineFeatures.remapsUsers) return;
+    const seen = await this.inspections.present(id).catch(() => undefined);
+    if (seen?.State.Pid) this.users.set(id, await userOfProcess(seen.State.Pid));
   }
 
   /** Docker's API has no field for `memory.oom.group`, so it is written to the container's cgroup. */
   private async killAsGroup(id: string): Promise<void> {
-    if (!this.isHere || !this.features.cgroupV2) return;
+    if (!this.isHere || !this.engineFeatures.cgroupV2) return;
     try {
       await enableGroupKill(id, (await this.inspections.present(id)).State.Pid);
     } catch (error) {
       this.deps.log.warn('failed to set memory.oom.group', { container: id, error: errorText(error) });
     }
+  }
+
+  /** Image volumes are mounted by the agent, not by the engine. */
+  private get mountsLayers(): boolean {
+    return this.isHere && this.engineFeatures.overlay2 === true;
   }
 
   /** The engine runs on this machine. */
@@ -399,6 +479,7 @@ export class DockerRuntime implements Runtime {
     if (action === 'create') return this.inventory.made(id, podUid);
     if (action === 'destroy') {
       this.inventory.gone(id);
+      this.users.delete(id);
       this.inspections.forget(id);
     } else if (this.containers.isGoing(id)) return undefined;
     else this.inspections.tell(id, action === 'start' ? 'running' : 'exited');
@@ -408,7 +489,7 @@ export class DockerRuntime implements Runtime {
   /** The engine may have been started with other settings. */
   private async reconnected(): Promise<void> {
     try {
-      this.features = await readFeatures(this.engine);
+      this.engineFeatures = await readFeatures(this.engine);
       this.directory = undefined;
       await this.inspect(undefined);
     } catch (error) {

@@ -41,7 +41,7 @@ export interface RawRequest {
 }
 
 /** The newest version of the API that this code was written for. */
-const NEWEST_API_MINOR = 47;
+const NEWEST_API_MINOR = 48;
 const MAX_IDLE_CONNECTIONS = 8;
 
 /**

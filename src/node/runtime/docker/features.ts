@@ -7,6 +7,10 @@ export interface EngineFeatures {
   readonly seLinux: boolean;
   /** Read-only mounts are so with all below them (since API 1.44). */
   readonly recursiveReadOnly: boolean;
+  /** It mounts images (since API 1.48). */
+  readonly imageMounts?: boolean;
+  /** It keeps layers with the overlay2 driver. */
+  readonly overlay2?: boolean;
   /** systemd keeps the control groups. */
   readonly bySystemd: boolean;
   readonly cgroupV2?: boolean;
@@ -55,6 +59,8 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     remapsUsers: has('userns'),
     seLinux: has('selinux'),
     recursiveReadOnly: (await engine.apiMinor()) >= 44,
+    imageMounts: (await engine.apiMinor()) >= 48,
+    overlay2: Driver === 'overlay2',
     bySystemd: CgroupDriver === 'systemd',
     cgroupV2: CgroupVersion === '2',
     annotations: (await engine.apiMinor()) >= 43,

@@ -41,6 +41,7 @@ export interface InspectedContainer {
     readonly PidMode: string;
     readonly IpcMode: string;
     readonly UsernsMode?: string;
+    readonly CgroupParent?: string;
   };
   readonly NetworkSettings: {
     readonly Networks?: Readonly<
@@ -124,6 +125,7 @@ export function joinOf(seen: InspectedContainer): SandboxJoin {
     hostPid: seen.HostConfig.PidMode === 'host',
     hostIpc: seen.HostConfig.IpcMode === 'host',
     hostUsers: seen.HostConfig.UsernsMode === 'host',
+    cgroupParent: seen.HostConfig.CgroupParent,
     sharePid: seen.Config.Labels[LABEL.sharePid] === 'true',
     resolvConfPath: seen.Config.Labels[LABEL.resolvConf],
   };

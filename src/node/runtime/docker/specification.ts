@@ -1,5 +1,13 @@
 /** Pure: what a sandbox or a container of ours is in the words of `POST /containers/create` (API 1.41 and later). */
-import { RuntimeError, type ContainerConfig, type Mount, type SandboxConfig, type SeLinuxLabel } from '../runtime.js';
+import { podCgroupOf } from '../pod-cgroups.js';
+import {
+  RuntimeError,
+  type CgroupLimits,
+  type ContainerConfig,
+  type Mount,
+  type SandboxConfig,
+  type SeLinuxLabel,
+} from '../runtime.js';
 import { engineDevices } from './devices.js';
 import type { EngineFeatures } from './features.js';
 import { containerLabels, LABEL, sandboxLabels } from './labels.js';
@@ -22,6 +30,7 @@ export interface SandboxJoin {
   readonly ownIpc?: boolean;
   /** Not in the user namespace that the engine has for containers. */
   readonly hostUsers: boolean;
+  readonly cgroupParent?: string | undefined;
   /** File that becomes `/etc/resolv.conf`. */
   readonly resolvConfPath: string | undefined;
 }
@@ -93,7 +102,7 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
       Sysctls: config.sysctls,
       OomScoreAdj: Math.max(SANDBOX_OOM_SCORE, setting.lowestOomScore),
       CpuShares: 2,
-      ...groupOf(setting.features),
+      ...(config.limits ? podGroupOf(config.uid, setting.features) : groupOf(setting.features)),
       ReadonlyRootfs: true,
       SecurityOpt: ['no-new-privileges', NO_SECCOMP, ...seLinuxOptions(config.seLinux)],
       LogConfig: { Type: 'none' },
@@ -107,6 +116,23 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
  * container beside those, where one without requests weighs a hundredth of a service.
  */
 const groupOf = ({ bySystemd }: EngineFeatures) => (bySystemd ? { CgroupParent: 'kubepods.slice' } : {});
+
+const podGroupOf = (uid: string, { bySystemd }: EngineFeatures) => ({
+  CgroupParent: (bySystemd ? '' : '/') + podCgroupOf(uid, bySystemd),
+});
+
+/** The same fields when a container is created and when it is updated. */
+export function limitsOf({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits): object {
+  const memory = memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY, memoryLimitBytes);
+  return {
+    CpuShares: cpuShares,
+    CpuQuota: cpuQuotaUs,
+    CpuPeriod: cpuQuotaUs > 0 ? cpuPeriodUs : 0,
+    Memory: memory,
+    // No swap beyond the limit.
+    MemorySwap: memory,
+  };
+}
 
 const runtimeOf = ({ handler }: Pick<SandboxConfig, 'handler'>) => (handler === undefined ? {} : { Runtime: handler });
 
@@ -134,7 +160,6 @@ export function containerSpecification(
   const { openFiles } = setting;
   const granted = engineDevices(config.devices, setting.features);
   const start = 'start' in place ? place.start : undefined;
-  const memory = resources.memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY, resources.memoryLimitBytes);
   return {
     Image: config.imageId || config.image,
     ...('id' in place ? {} : { Hostname: place.hostname }),
@@ -164,13 +189,8 @@ export function containerSpecification(
       Devices: [...config.mounts.filter(({ isDevice }) => isDevice).map(device), ...granted.devices],
       ...granted.hostConfig,
       ...runtimeOf(config),
-      CpuShares: resources.cpuShares,
-      ...groupOf(setting.features),
-      CpuQuota: resources.cpuQuotaUs,
-      CpuPeriod: resources.cpuQuotaUs > 0 ? resources.cpuPeriodUs : 0,
-      Memory: memory,
-      // No swap beyond the limit.
-      MemorySwap: memory,
+      ...limitsOf(resources),
+      ...('id' in place && place.cgroupParent ? { CgroupParent: place.cgroupParent } : groupOf(setting.features)),
       OomScoreAdj: Math.max(resources.oomScoreAdj, setting.lowestOomScore),
       ...(openFiles === undefined ? {} : { Ulimits: [{ Name: 'nofile', Soft: openFiles, Hard: openFiles }] }),
       Privileged: config.privileged,
@@ -247,9 +267,20 @@ function mountsOf(all: readonly Mount[], features: EngineFeatures): object {
 }
 
 function mountOf(
-  { hostPath, containerPath, readOnly, recursive, propagation }: Mount,
+  { hostPath, containerPath, readOnly, recursive, propagation, image }: Mount,
   features: EngineFeatures,
 ): object {
+  if (image) {
+    // By its short id: some engines name a directory after the source and the target, and a file name has 255 bytes at most.
+    const source = image.id.replace('sha256:', '').slice(0, 12);
+    return {
+      Type: 'image',
+      Source: source,
+      Target: containerPath,
+      ReadOnly: true,
+      ImageOptions: { Subpath: image.subPath },
+    };
+  }
   const options = {
     // Private is Docker's own choice, except for what its data lie in (such as `/`), where it refuses the word.
     ...(propagation === 'private' ? {} : { Propagation: propagation }),

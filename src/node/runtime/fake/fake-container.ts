@@ -1,7 +1,7 @@
 /** One container of the fake runtime: its state, its log, its end. */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
-import type { Container, ContainerConfig, LogChunk, LogOptions } from '../runtime.js';
+import type { Container, ContainerConfig, LogChunk, LogOptions, ProcessUser } from '../runtime.js';
 import type { FakeProgram } from './program.js';
 
 interface LogLine {
@@ -13,6 +13,12 @@ interface LogLine {
 /** Lines kept per container; the oldest go first. */
 const MAX_LOG_LINES = 1000;
 const SIGKILLED = 137;
+
+/** Its images have no `/etc/passwd`. */
+function userOf({ user = '', groups }: ContainerConfig): ProcessUser {
+  const [uid = 0, gid = 0] = user.split(':').map((id) => Number(id) || 0);
+  return { uid, gid, additionalGids: [...new Set([gid, ...groups])] };
+}
 
 export class FakeContainer {
   private view: Container;
@@ -44,6 +50,7 @@ export class FakeContainer {
       reason: '',
       message: '',
       pid: 0,
+      user: userOf(config),
       annotations: config.annotations,
     };
   }

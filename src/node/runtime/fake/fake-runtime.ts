@@ -12,6 +12,7 @@ import { abortReason, type Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';
 import { RuntimeError } from '../runtime.js';
 import type {
+  CgroupLimits,
   Container,
   ContainerConfig,
   ExecOptions,
@@ -21,6 +22,7 @@ import type {
   PodNetwork,
   Runtime,
   RuntimeEvent,
+  RuntimeFeatures,
   Sandbox,
   SandboxConfig,
 } from '../runtime.js';
@@ -35,6 +37,8 @@ export interface FakeRuntimeOptions {
   readonly images?: readonly string[];
   /** Images that a pull finds; every reference unless told. */
   readonly registry?: readonly string[];
+  /** It has every feature unless told. */
+  readonly features?: Partial<RuntimeFeatures>;
 }
 
 export interface FakeRuntimeDependencies {
@@ -50,6 +54,7 @@ export type FakeOperation =
   | 'removeSandbox'
   | 'createContainer'
   | 'startContainer'
+  | 'updateContainer'
   | 'stopContainer'
   | 'removeContainer'
   | 'exec'
@@ -67,6 +72,8 @@ export class FakeRuntime implements Runtime {
   private readonly images = new Map<string, Image>();
   private readonly listeners = new Set<(event: RuntimeEvent) => void>();
   private readonly failures = new Map<FakeOperation, Error[]>();
+  /** By the id of a container, or of a sandbox that has limits. */
+  private readonly limits = new Map<string, CgroupLimits>();
   private lastPid = FIRST_PID;
   private lastAddress = 0;
 
@@ -106,6 +113,22 @@ export class FakeRuntime implements Runtime {
     const image = { id, tags: [reference], digests: [], sizeBytes: 1_000_000, user: '' };
     this.images.set(reference, image);
     return image;
+  }
+
+  limitsOf(id: string): CgroupLimits | undefined {
+    return this.limits.get(id) ?? this.containers.get(id)?.config.resources;
+  }
+
+  features(): RuntimeFeatures {
+    const mounts = { recursiveReadOnly: true, imageVolumes: true };
+    return {
+      ...mounts,
+      userNamespaces: true,
+      strictGroups: true,
+      resize: true,
+      podLimits: true,
+      ...this.options.features,
+    };
   }
 
   async version(): Promise<string> {
@@ -167,9 +190,16 @@ export class FakeRuntime implements Runtime {
       ips,
     };
     this.sandboxes.set(id, sandbox);
+    if (config.limits) this.limits.set(id, config.limits);
     this.belongs(id, uid);
     this.emit(uid);
     return sandbox;
+  }
+
+  async updateSandbox(id: string, limits: CgroupLimits): Promise<void> {
+    await this.begin('updateContainer');
+    if (!this.limits.has(id)) throw notFound('pod cgroup', id);
+    this.limits.set(id, limits);
   }
 
   async stopSandbox(id: string): Promise<void> {
@@ -185,6 +215,7 @@ export class FakeRuntime implements Runtime {
     if (!sandbox) return;
     if (sandbox.state === 'ready') this.crashSandbox(id);
     this.sandboxes.delete(id);
+    this.limits.delete(id);
     this.leaves(id, sandbox.uid);
     this.emit(sandbox.uid);
   }
@@ -218,6 +249,12 @@ export class FakeRuntime implements Runtime {
     throw new RuntimeError('ERR_RUN_CONTAINER', problem);
   }
 
+  async updateContainer(id: string, limits: CgroupLimits): Promise<void> {
+    await this.begin('updateContainer');
+    if (!this.containerOf(id).running) throw notFound('running container', id);
+    this.limits.set(id, limits);
+  }
+
   async stopContainer(id: string, graceSeconds: number): Promise<void> {
     await this.begin('stopContainer');
     await this.containers.get(id)?.stop(graceSeconds);
@@ -229,6 +266,7 @@ export class FakeRuntime implements Runtime {
     if (!container) return;
     if (container.running) container.end(137);
     this.containers.delete(id);
+    this.limits.delete(id);
     this.leaves(id, container.config.pod.uid);
     this.emit(container.config.pod.uid);
   }

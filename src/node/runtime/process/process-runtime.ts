@@ -31,6 +31,7 @@ import type {
   LogOptions,
   Runtime,
   RuntimeEvent,
+  RuntimeFeatures,
   Sandbox,
   SandboxConfig,
 } from '../runtime.js';
@@ -94,6 +95,19 @@ export class ProcessRuntime implements Runtime {
 
   version(): Promise<string> {
     return Promise.resolve(process.version.replace(/^v/, ''));
+  }
+
+  features(): RuntimeFeatures {
+    const mounts = { recursiveReadOnly: false, imageVolumes: false };
+    return { ...mounts, userNamespaces: false, strictGroups: false, resize: false, podLimits: false };
+  }
+
+  updateSandbox(): Promise<void> {
+    return this.updateContainer();
+  }
+
+  updateContainer(): Promise<void> {
+    return Promise.reject(new RuntimeError('ERR_RUNTIME', 'the process runtime applies no limits'));
   }
 
   async start(): Promise<void> {

@@ -1,0 +1,111 @@
+/**
+ * The cgroup that holds all containers of a pod with pod-level resources. The OCI runtime creates it as the parent of the sandbox's cgroup;
+ * here it gets its limits, and is removed. Where it is, is kept in a file for each sandbox: at the removal no process is left to tell.
+ */
+import { constants, existsSync } from 'node:fs';
+import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { runOrThrow, type Command } from '../../host/command.js';
+import { RuntimeError, type CgroupLimits } from './runtime.js';
+
+interface Location {
+  /** The unit, where systemd keeps the cgroups. */
+  readonly slice?: string;
+  /** By controller; `''` is cgroup v2. */
+  readonly directories: Readonly<Record<string, string>>;
+}
+
+const nameOf = (uid: string): string => `pod${uid.replace(/[^A-Za-z0-9]/g, '_')}`;
+
+/** The parent of the pod's containers, as runtimes take it. */
+export const podCgroupOf = (uid: string, bySystemd: boolean): string =>
+  bySystemd ? `kubepods-${nameOf(uid)}.slice` : `kubepods/${nameOf(uid)}`;
+
+/** The kubelet's conversion of cgroup v1's shares. */
+const weightOf = (shares: number): number => 1 + Math.floor(((shares - 2) * 9999) / 262_142);
+
+export class PodCgroups {
+  constructor(
+    private readonly command: Command,
+    private readonly directory: string,
+    private readonly kernel = { proc: '/proc', cgroups: '/sys/fs/cgroup' },
+  ) {}
+
+  /** `pid` is the sandbox's process. */
+  async limit(sandbox: { id: string; uid: string; pid: number }, limits: CgroupLimits): Promise<void> {
+    const location = await this.locate(sandbox.uid, sandbox.pid);
+    await mkdir(this.directory, { recursive: true });
+    await writeFile(join(this.directory, sandbox.id), JSON.stringify(location));
+    const { slice, directories } = location;
+    const isV2 = directories['cpu'] === undefined;
+    if (slice !== undefined) {
+      // systemd would overwrite the files at its next reload.
+      await runOrThrow(this.command, 'systemctl', ['set-property', '--runtime', slice, ...properties(limits, isV2)]);
+    } else if (isV2) await writeV2(directories[''] ?? '', limits);
+    else await writeV1(directories, limits);
+  }
+
+  /** Does nothing for a sandbox without such a cgroup. One that still has processes stays. */
+  async remove(sandboxId: string): Promise<void> {
+    const path = join(this.directory, sandboxId);
+    if (!existsSync(path)) return;
+    const { slice, directories = {} } = await readFile(path, 'utf8')
+      .then((text) => JSON.parse(text) as Location)
+      .catch((): Partial<Location> => ({}));
+    if (slice !== undefined) {
+      await this.command.run('systemctl', ['stop', slice]);
+      await rm(`/run/systemd/system.control/${slice}.d`, { recursive: true, force: true });
+    }
+    for (const directory of Object.values(directories)) await rmdir(directory).catch(() => undefined);
+    await rm(path, { force: true });
+  }
+
+  private async locate(uid: string, pid: number): Promise<Location> {
+    const { proc, cgroups } = this.kernel;
+    const slice = podCgroupOf(uid, true);
+    const lines = (await readFile(join(proc, String(pid), 'cgroup'), 'utf8')).trim().split('\n');
+    const isHybrid = lines.some((line) => /^\d+:[^:]*\bcpu\b/.test(line));
+    const directories: Record<string, string> = {};
+    let bySystemd = false;
+    for (const line of lines) {
+      const [, controllers = '', path = ''] = line.split(':');
+      const parts = path.split('/');
+      const own = parts.findIndex((part) => part === slice || part === nameOf(uid));
+      if (own < 0) continue;
+      bySystemd ||= parts[own] === slice;
+      const hierarchy = controllers === '' && isHybrid ? 'unified' : controllers.replace('name=', '');
+      const directory = join(cgroups, hierarchy, ...parts.slice(0, own + 1));
+      for (const controller of controllers.split(',')) directories[controller] = directory;
+    }
+    if (directories[isHybrid ? 'cpu' : ''] === undefined) {
+      throw new RuntimeError('ERR_SANDBOX', "cannot apply pod-level resources: the pod's cgroup was not found");
+    }
+    return { directories, ...(bySystemd ? { slice } : {}) };
+  }
+}
+
+function properties({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits, isV2: boolean): string[] {
+  return [
+    isV2 ? `CPUWeight=${weightOf(cpuShares)}` : `CPUShares=${cpuShares}`,
+    // In whole percents, as runc sets a container's: on cgroup v1 no child may have more than its parent.
+    `CPUQuota=${cpuQuotaUs > 0 ? `${Math.ceil((cpuQuotaUs * 100) / cpuPeriodUs)}%` : ''}`,
+    `${isV2 ? 'MemoryMax' : 'MemoryLimit'}=${memoryLimitBytes || 'infinity'}`,
+  ];
+}
+
+const write = (directory: string, file: string, value: string | number): Promise<void> =>
+  writeFile(join(directory, file), String(value), { flag: constants.O_WRONLY | constants.O_TRUNC });
+
+async function writeV2(directory: string, limits: CgroupLimits): Promise<void> {
+  await write(directory, 'cpu.weight', weightOf(limits.cpuShares));
+  await write(directory, 'cpu.max', `${limits.cpuQuotaUs || 'max'} ${limits.cpuPeriodUs}`);
+  // Without the memory controller the containers get a warning.
+  if (existsSync(join(directory, 'memory.max'))) await write(directory, 'memory.max', limits.memoryLimitBytes || 'max');
+}
+
+async function writeV1({ cpu = '', memory }: Location['directories'], limits: CgroupLimits): Promise<void> {
+  await write(cpu, 'cpu.shares', limits.cpuShares);
+  await write(cpu, 'cpu.cfs_period_us', limits.cpuPeriodUs);
+  await write(cpu, 'cpu.cfs_quota_us', limits.cpuQuotaUs || -1);
+  if (memory !== undefined) await write(memory, 'memory.limit_in_bytes', limits.memoryLimitBytes || -1);
+}
