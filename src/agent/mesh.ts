@@ -66,6 +66,7 @@ export function createMesh(
   const { identity, peers } = enrolment;
   const isolation = new Isolation(base);
   const announced = () => [`${address.current}:${config.p2pPort}`];
+  const ownHosts = () => address.all.filter((ip) => address.has(ip));
   const transport = new Libp2pTransport(base, {
     privateKey: identity.peerKey,
     name: identity.nodeName,
@@ -76,12 +77,19 @@ export function createMesh(
     mdns: config.mdns,
     book: fileAddressBook(join(config.dataDir, 'peers.json'), base.log),
     admission: {
-      hello: (self) => membershipHello(identity, self.addresses, gate.own),
+      hello: (self) => membershipHello(identity, self.addresses, gate.own, ownHosts()),
       admit: (peerId, hello) => {
         const verdict = verifyHello(identity, peerId, hello, base.clock.nowMs());
         if (!verdict.ok) return verdict;
-        const { nodeName: name, addresses, formats, witness } = verdict;
-        const peer = { id: peerId as PeerId, name, addresses, formats, ...(witness ? { witness } : {}) };
+        const { nodeName: name, addresses, hosts, formats, witness } = verdict;
+        const peer = {
+          id: peerId as PeerId,
+          name,
+          addresses,
+          formats,
+          ...(hosts && { hosts }),
+          ...(witness ? { witness } : {}),
+        };
         const reason = gate.refusal(verdict) ?? gate.denied(peer);
         return reason === undefined ? { ok: true, peer } : { ok: false, name, reason };
       },

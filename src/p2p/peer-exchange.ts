@@ -66,15 +66,18 @@ export class PeerExchange implements Service {
   private receive(from: PeerId | undefined, message: Uint8Array): void {
     const hints = readHints(message);
     if (!hints) this.deps.log.warn('dropped a list of peers that could not be read', { from });
-    const connected = new Set(this.transport.peers().map(({ id }) => id));
     for (const [id, addresses] of hints ?? []) {
-      if (id === this.transport.self.id || connected.has(id as PeerId)) continue;
+      const path = this.transport.pathOf(id as PeerId);
+      if (id === this.transport.self.id || (path && path.relay === undefined)) continue;
       this.transport.addAddresses({ id: id as PeerId, addresses });
     }
   }
 }
 
-const hintOf = ({ id, addresses }: PeerInfo): Hint => [id, addresses.slice(0, MAX_ADDRESSES)];
+const hintOf = ({ id, addresses, reachableAt = [] }: PeerInfo): Hint => [
+  id,
+  [...new Set([...reachableAt, ...addresses])].slice(0, MAX_ADDRESSES),
+];
 
 function readHints(message: Uint8Array): Hint[] | undefined {
   try {

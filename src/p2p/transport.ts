@@ -19,6 +19,13 @@ export interface PeerInfo {
   readonly name: string;
   /** `host:port` pairs at which it accepts connections. */
   readonly addresses: readonly string[];
+  /** The IP addresses that its machine has, as it said; absent from older builds. */
+  readonly hosts?: readonly string[];
+  /**
+   * Present when a NAT or a relay is in between, so that `addresses` may lead to another machine from here: the `host:port` pairs
+   * that are known to lead to the peer, often none.
+   */
+  readonly reachableAt?: readonly string[];
   /** The formats that its build knows, as it said; absent when it said nothing. */
   readonly formats?: VersionRange;
   /** A voter that must not see secrets: the cluster's CA says so. */

@@ -24,6 +24,8 @@ interface Target {
   addresses: readonly string[];
   failures: number;
   state: 'waiting' | 'dialing' | 'connected';
+  /** Connected through a relay: a direct connection is still tried, but less often. */
+  relayed: boolean;
   cancel: Cancel;
 }
 
@@ -31,6 +33,8 @@ interface Target {
 const MAX_ADDRESSES = 16;
 /** How many of them are tried at a time, since one that nobody answers at takes half of the time that a dial has. */
 const AT_ONCE = 2;
+/** The longest wait between direct dials of a peer that is connected through a relay, in milliseconds. */
+const RELAYED_MAX_MS = 15_000;
 
 /** The next addresses in turn, beginning with those told last. */
 function tried({ addresses, failures }: Pick<Target, 'addresses' | 'failures'>): readonly string[] {
@@ -83,7 +87,7 @@ export class Dialer {
 
   /** That peer is connected; `via` is the address it was dialled at, if it was dialled. */
   connected(id: string, addresses: readonly string[], via: string | undefined, ownAddresses: readonly string[]): void {
-    this.add(id, via === undefined ? addresses : [...addresses, via], ownAddresses);
+    this.add(id, via === undefined ? addresses : [via, ...addresses], ownAddresses);
     if (via !== undefined) this.remove(via);
     const target = this.targets.get(id);
     if (!target) return;
@@ -92,11 +96,28 @@ export class Dialer {
     target.failures = 0;
   }
 
+  relayed(id: string, addresses: readonly string[], ownAddresses: readonly string[]): void {
+    this.add(id, addresses, ownAddresses);
+    const target = this.targets.get(id);
+    if (target) target.relayed = true;
+  }
+
   disconnected(id: string): void {
     const target = this.targets.get(id);
     if (!target) return;
     target.state = 'waiting';
+    target.relayed = false;
     this.schedule(target);
+  }
+
+  /** Dials that peer without waiting for its back-off. False when no address of it is known. */
+  hurry(id: string): boolean {
+    const target = this.targets.get(id);
+    if (target?.state === 'waiting' && !this.stopped) {
+      target.cancel();
+      this.attempt(target);
+    }
+    return target !== undefined;
   }
 
   /** Stops trying to reach that peer. */
@@ -122,7 +143,7 @@ export class Dialer {
 
   private insert(key: string, id: string | undefined, addresses: readonly string[]): void {
     if (this.targets.size >= this.options.maxTargets) this.evict();
-    const target: Target = { key, id, addresses, failures: 0, state: 'waiting', cancel: () => undefined };
+    const target: Target = { key, id, addresses, failures: 0, state: 'waiting', relayed: false, cancel() {} };
     this.targets.set(key, target);
     this.schedule(target);
     this.onChange();
@@ -143,16 +164,19 @@ export class Dialer {
   private schedule(target: Target): void {
     target.cancel();
     if (this.stopped) return;
-    const { baseMs, maxMs } = this.options;
+    const { baseMs } = this.options;
+    const maxMs = target.relayed ? RELAYED_MAX_MS : this.options.maxMs;
     const polite = target.id !== undefined && target.id < this.selfId ? this.options.politenessMs : 0;
     const retry = backoffMs(target.failures, { baseMs, maxMs, jitter: 0.5 }, this.deps.random);
-    target.cancel = this.deps.clock.timer(polite + (target.failures === 0 ? 0 : retry), () => {
-      target.state = 'dialing';
-      this.dial(target.id, tried(target)).then(
-        () => this.ended(target, false),
-        () => this.ended(target, true),
-      );
-    });
+    target.cancel = this.deps.clock.timer(polite + (target.failures === 0 ? 0 : retry), () => this.attempt(target));
+  }
+
+  private attempt(target: Target): void {
+    target.state = 'dialing';
+    this.dial(target.id, tried(target)).then(
+      () => this.ended(target, false),
+      () => this.ended(target, true),
+    );
   }
 
   /** A try is over. One that succeeded still counts as failed until the peer is admitted. */

@@ -4,7 +4,7 @@
  */
 import type { Connection, Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/clock.js';
-import type { PeerInfo } from '../transport.js';
+import type { PeerInfo, PeerPath } from '../transport.js';
 import { announceHalfWindows } from './batched-sends.js';
 import { frame, FrameReader, FrameWriter } from './frames.js';
 
@@ -25,6 +25,7 @@ export class Link {
   constructor(
     readonly peer: PeerInfo,
     readonly connection: Connection,
+    readonly path: PeerPath,
     private readonly clock: Clock,
     private readonly options: LinkOptions,
     private readonly onBroken: (error: unknown) => void,

@@ -11,9 +11,15 @@ import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
 import { tcpMultiaddr, type HostPort } from './address.js';
 import { batchedSends } from './batched-sends.js';
+import type { RelayComponents } from './circuits.js';
 import { meshKeysOf, type MeshSecret } from './identity.js';
 
+/** Time for the round trips that encrypt a connection, in milliseconds. */
+export const HANDSHAKE_MS = 5_000;
+
 export interface NodeServices extends ServiceMap {
+  /** For the relay, which is added to the running node when it is needed. */
+  readonly parts: { readonly components: RelayComponents };
   readonly identify: Identify;
   readonly ping: Ping;
   readonly pubsub: GossipSub;
@@ -26,7 +32,6 @@ export interface NodeOptions {
   readonly clusterSecret: MeshSecret;
   readonly listen: HostPort;
   readonly maxConnections: number;
-  readonly dialTimeoutMs: number;
   /** Who is not dialled. Who dials is heard out and told why it is refused. */
   readonly denied: (peerId: string) => boolean;
 }
@@ -45,9 +50,9 @@ export function createNode(options: NodeOptions): Promise<Node> {
       maxConnections: options.maxConnections,
       inboundConnectionThreshold: 100,
       maxIncomingPendingConnections: 100,
-      dialTimeout: options.dialTimeoutMs,
-      addressDialTimeout: options.dialTimeoutMs / 2,
-      inboundUpgradeTimeout: 3000,
+      // Dials bring their own, shorter deadlines.
+      addressDialTimeout: 4 * HANDSHAKE_MS,
+      inboundUpgradeTimeout: HANDSHAKE_MS,
       // Redialling is ours: libp2p's own gives up after five tries.
       reconnectRetries: 0,
     },
@@ -58,6 +63,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
       denyOutboundEncryptedConnection: (peerId) => options.denied(peerId.toString()),
     },
     services: {
+      parts: (components: RelayComponents) => ({ components }),
       identify: identify(),
       ping: ping(),
       pubsub: gossipsub({

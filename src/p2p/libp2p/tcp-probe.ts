@@ -27,3 +27,25 @@ export function probeTcp(clock: Clock, address: string, timeoutMs: number): Prom
     socket.on('error', (error: NodeJS.ErrnoException) => end(error.code === 'ECONNREFUSED' ? 'refused' : 'silent'));
   });
 }
+
+const LOOKS = 6;
+const PAUSE_MS = 15;
+
+/**
+ * Whether a process is gone: every one of its addresses refuses. A dying process' connections may close before its listener does,
+ * so a few looks are taken, as long as `wanted` holds.
+ */
+export async function allRefuse(
+  clock: Clock,
+  addresses: readonly string[],
+  timeoutMs: number,
+  wanted: () => boolean,
+): Promise<boolean> {
+  for (let look = 0; look < LOOKS && addresses.length > 0; look++) {
+    const results = await Promise.all(addresses.map((address) => probeTcp(clock, address, timeoutMs)));
+    if (!wanted()) return false;
+    if (results.every((result) => result === 'refused')) return true;
+    await clock.sleep(PAUSE_MS);
+  }
+  return false;
+}

@@ -1,6 +1,6 @@
 /**
  * The `Transport` on libp2p. A connection counts once both sides have sent their hello and found it good; of two
- * connections between the same peers one is kept. See `transport.ts` for the guarantees, `admission.ts` for who gets in.
+ * connections between the same peers one is kept, a direct one rather than a relayed one. See `transport.ts` for the guarantees, `admission.ts` for who gets in.
  *
  * Stronger than promised: while a connection lasts there are no gaps in a channel either (a broken stream ends the
  * connection). A message must not be changed after it was given to `send` or `publish`.
@@ -13,55 +13,29 @@ import { errorText, type Logger } from '../../base/log.js';
 import { noMetrics, type Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import type { PeerId, PeerInfo, PeerPath, Transport, TransportEvents } from '../transport.js';
-import { formatHostPort, hostPortOf, tcpMultiaddr, parseHostPort, type HostPort } from './address.js';
-import { noAddressBook, type AddressBook, type Admission } from './admission.js';
+import { formatHostPort, hostPortOf } from './address.js';
+import { noAddressBook } from './admission.js';
 import { AddressBookWriter } from './address-book-writer.js';
 import { ByteStreams, MAX_STREAMS, STREAM_PROTOCOL, type StreamHandler } from './byte-streams.js';
+import { Circuits, relayOf } from './circuits.js';
 import { Dialer } from './dialer.js';
+import { Dials } from './dials.js';
 import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
-import { peerIdOf, type MeshSecret } from './identity.js';
+import { peerIdOf } from './identity.js';
 import { MdnsDiscovery } from './mdns-discovery.js';
 import { CHANNEL_PROTOCOL, Link, readChannel } from './link.js';
 import { createNode, type Node } from './node.js';
 import { abortConnection, HELLO_PROTOCOL, Handshake } from './handshake.js';
 import type { Refusal } from './refusals.js';
-import { probeTcp } from './tcp-probe.js';
+import { dialledAt, pathOf, withReachability } from './reachability.js';
+import { RELAY_CHANNEL, RelayDialer } from './relay-dialer.js';
+import { allRefuse } from './tcp-probe.js';
+import type { Libp2pTransportOptions } from './transport-options.js';
 
 /** Two connections made within this time are one pair of simultaneous dials; later ones replace a dead one. */
 const SIMULTANEOUS_MS = 2000;
-const PROBE_LOOKS = 6;
-const PROBE_PAUSE_MS = 15;
 
-export interface Libp2pTransportOptions {
-  /** This peer's private key in libp2p's protobuf form. */
-  readonly privateKey: Uint8Array;
-  /** The node's name. */
-  readonly name: string;
-  /** Where to listen; port 0 takes a free one. */
-  readonly listen: HostPort;
-  /** `host:port` pairs to tell others; where it listens unless told. */
-  readonly announce?: readonly string[];
-  /** At least 32 random bytes that all peers share, or what a witness has of them. */
-  readonly clusterSecret: MeshSecret;
-  /** This peer is a witness: see {@link PeerInfo.witness}. */
-  readonly witness?: boolean;
-  readonly admission: Admission;
-  readonly book?: AddressBook;
-  /** Look for peers of this cluster on the local link all the time; off unless told. */
-  readonly mdns?: boolean;
-  /** Bytes that may wait for one peer before `send` refuses; 64 MiB unless told. */
-  readonly sendBufferBytes?: number;
-  /** The longest message, in bytes; 256 MiB unless told. */
-  readonly maxMessageBytes?: number;
-  /** First and longest wait between dials of a peer in milliseconds; 100 and 2000 unless told. */
-  readonly redialMs?: { readonly base: number; readonly max: number };
-  /** 2000 unless told. */
-  readonly dialTimeoutMs?: number;
-  /** How long a connection may go without a hello, in milliseconds; 5000 unless told. */
-  readonly helloTimeoutMs?: number;
-  /** Connections at most; 300 unless told. */
-  readonly maxConnections?: number;
-}
+export type { Libp2pTransportOptions };
 
 export interface Libp2pTransportDeps {
   readonly clock: Clock;
@@ -80,6 +54,9 @@ export class Libp2pTransport implements Transport {
   private readonly channels = new Map<string, (from: PeerId, message: Uint8Array) => void>();
   private readonly streams = new ByteStreams();
   private readonly dialer: Dialer;
+  private readonly relays: RelayDialer;
+  private circuits: Circuits | undefined;
+  private dials: Dials | undefined;
   private readonly gossip: Gossip;
   private readonly reception: Handshake;
   private readonly linkSearch: MdnsDiscovery;
@@ -110,9 +87,20 @@ export class Libp2pTransport implements Transport {
       this.id,
       deps,
       { baseMs: redial.base, maxMs: redial.max, politenessMs: 750, maxTargets: 1024 },
-      (id, addresses) => this.dial(id, addresses),
+      async (id, addresses) => this.dials?.direct(id, addresses),
       () => this.book.changed(),
     );
+    this.relays = new RelayDialer(deps, {
+      self: this.id,
+      peers: () => [...this.links.keys()],
+      pathOf: (peer) => this.pathOf(peer),
+      send: (to, message) => this.send(to, RELAY_CHANNEL, message),
+      dialDirectly: (peer) => this.dialer.hurry(peer),
+      dialThrough: async (relay, peer) => {
+        if (admission.denied?.({ id: peer }) === undefined) await this.dials?.through(relay, peer);
+      },
+    });
+    this.channels.set(RELAY_CHANNEL, (from, message) => this.relays.receive(from, message));
     this.book = new AddressBookWriter(deps, options.book ?? noAddressBook, () => this.dialer.entries());
     this.gossip = new Gossip(
       this.id,
@@ -141,12 +129,15 @@ export class Libp2pTransport implements Transport {
       clusterSecret: options.clusterSecret,
       listen: options.listen,
       maxConnections: options.maxConnections ?? 300,
-      dialTimeoutMs: options.dialTimeoutMs ?? 2000,
       denied: (peerId) => options.admission.denied?.({ id: peerId as PeerId }) !== undefined,
     });
     node.addEventListener('connection:open', (event) => this.reception.opened(event.detail));
     node.addEventListener('connection:close', (event) => this.closed(event.detail));
+    const circuits = new Circuits(node.services.parts.components);
+    this.circuits = circuits;
+    this.dials = new Dials(this.deps.clock, node, circuits, (options.dialTimeoutMs ?? 2000) / 2);
     try {
+      await circuits.listen();
       await node.handle(HELLO_PROTOCOL, (stream, connection) => this.reception.answerHello(stream, connection));
       await node.handle(CHANNEL_PROTOCOL, (stream, connection) => this.acceptChannel(stream, connection), {
         maxInboundStreams: 256,
@@ -179,10 +170,12 @@ export class Libp2pTransport implements Transport {
     this.node = undefined;
     await this.linkSearch.set(false);
     this.dialer.stop();
+    this.relays.stop();
     this.gossip.detach();
     await this.book.close();
     this.reception.stop();
     await node.stop();
+    await this.circuits?.stop();
     for (const link of this.links.values()) this.drop(link);
   }
 
@@ -191,10 +184,7 @@ export class Libp2pTransport implements Transport {
   }
 
   pathOf(peer: PeerId): PeerPath | undefined {
-    const connection = this.links.get(peer)?.connection;
-    if (!connection) return undefined;
-    const remoteHost = parseHostPort(hostPortOf(connection.remoteAddr) ?? '')?.host;
-    return remoteHost === undefined ? {} : { remoteHost };
+    return this.links.get(peer)?.path;
   }
 
   async openStream(to: PeerId, protocol: string): Promise<Duplex> {
@@ -237,6 +227,7 @@ export class Libp2pTransport implements Transport {
     const { id } = peer;
     if (id !== undefined && this.options.admission.denied?.({ id }) !== undefined) return;
     this.dialer.add(peer.id, peer.addresses, this.addresses);
+    if (id !== undefined) this.relays.want(id);
   }
 
   /**
@@ -267,6 +258,7 @@ export class Libp2pTransport implements Transport {
   forget(peer: PeerId): void {
     this.hangUp(peer);
     this.dialer.forget(peer);
+    this.relays.forget(peer);
   }
 
   /** Closes the connections of peers that have been denied in the meantime. */
@@ -284,13 +276,10 @@ export class Libp2pTransport implements Transport {
     return this.reception.refusals();
   }
 
-  private async dial(id: string | undefined, addresses: readonly string[]): Promise<void> {
-    const targets = addresses.map(parseHostPort).filter((target) => target !== undefined);
-    if (!this.node) return;
-    await this.node.dial(targets.map((target) => tcpMultiaddr(target, id)));
-  }
-
-  private admit(connection: Connection, peer: PeerInfo): void {
+  private admit(connection: Connection, proved: PeerInfo): void {
+    const path = pathOf(connection);
+    const dialled = dialledAt(connection);
+    const peer = withReachability(proved, path, dialled);
     const present = this.links.get(peer.id);
     if (present && !this.preferred(present, connection)) {
       abortConnection(connection, new Error('a duplicate connection'));
@@ -298,25 +287,30 @@ export class Libp2pTransport implements Transport {
     }
     if (present) {
       abortConnection(present.connection, new Error('replaced by a newer connection'));
-      this.drop(present);
+      this.drop(present, true);
     }
-    const link = new Link(peer, connection, this.deps.clock, this.linkOptions(), (error) => {
+    const link = new Link(peer, connection, path, this.deps.clock, this.linkOptions(), (error) => {
       this.deps.log.warn('closing a connection whose stream broke', { peer: peer.id, error: errorText(error) });
       abortConnection(connection, new Error('a stream broke', { cause: error }));
     });
     this.links.set(peer.id, link);
     this.peersGauge.set(this.links.size);
-    const via = connection.direction === 'outbound' ? hostPortOf(connection.remoteAddr) : undefined;
-    this.dialer.connected(peer.id, peer.addresses, via, this.addresses);
-    this.deps.log.info('connected', { peer: peer.id, node: peer.name, direction: connection.direction });
+    this.circuits?.add(connection);
+    this.relays.forget(peer.id);
+    if (path.relay === undefined) this.dialer.connected(peer.id, peer.addresses, dialled, this.addresses);
+    else this.dialer.relayed(peer.id, peer.addresses, this.addresses);
+    const relay = path.relay === undefined ? {} : { relay: this.links.get(path.relay)?.peer.name ?? path.relay };
+    this.deps.log.info('connected', { peer: peer.id, node: peer.name, direction: connection.direction, ...relay });
     for (const listener of this.listeners) listener.onConnected(peer);
   }
 
   /** True when the new connection takes the place of the present one. Both sides come to the same answer. */
   private preferred(present: Link, connection: Connection): boolean {
     if (present.connection.status !== 'open') return true;
-    if (present.connection.direction === connection.direction) return true;
     if (this.deps.clock.monotonicMs() - present.sinceMs > SIMULTANEOUS_MS) return true;
+    const isDirect = relayOf(connection) === undefined;
+    if (isDirect !== (present.path.relay === undefined)) return isDirect;
+    if (present.connection.direction === connection.direction) return true;
     const dialledByLower = (connection.direction === 'outbound') === this.id < connection.remotePeer.toString();
     return dialledByLower;
   }
@@ -370,33 +364,26 @@ export class Libp2pTransport implements Transport {
   }
 
   /** Forgets a connection, tells so, and starts to look for the peer again. */
-  private drop(link: Link): void {
+  private drop(link: Link, replaced = false): void {
     const { peer } = link;
     if (this.links.get(peer.id) !== link) return;
     this.links.delete(peer.id);
+    this.circuits?.remove(peer.id);
     this.peersGauge.set(this.links.size);
     this.deps.log.info('disconnected', { peer: peer.id, node: peer.name });
     for (const listener of this.listeners) listener.onDisconnected(peer);
     if (!this.node) return;
     this.dialer.disconnected(peer.id);
+    if (replaced) return;
+    this.relays.want(peer.id, link.path.relay !== undefined);
     this.probe(peer).catch((error: unknown) => this.deps.log.debug('probe failed', { error: errorText(error) }));
   }
 
-  /**
-   * Looks whether the peer's process is gone: every one of its addresses refuses. A dying process' connections may close
-   * before its listener does, so a few looks are taken.
-   */
+  /** Reports a peer whose process is gone. */
   private async probe(peer: PeerInfo): Promise<void> {
-    const { clock } = this.deps;
-    const timeoutMs = this.options.dialTimeoutMs ?? 2000;
-    for (let look = 0; look < PROBE_LOOKS; look++) {
-      const results = await Promise.all(peer.addresses.map((address) => probeTcp(clock, address, timeoutMs)));
-      if (!this.node || this.links.has(peer.id)) return;
-      if (results.length > 0 && results.every((result) => result === 'refused')) {
-        for (const listener of this.listeners) listener.onRefused?.(peer);
-        return;
-      }
-      await clock.sleep(PROBE_PAUSE_MS);
-    }
+    const isMissed = () => this.node !== undefined && !this.links.has(peer.id);
+    const addresses = peer.reachableAt ?? peer.addresses;
+    if (!(await allRefuse(this.deps.clock, addresses, this.options.dialTimeoutMs ?? 2000, isMissed))) return;
+    for (const listener of this.listeners) listener.onRefused?.(peer);
   }
 }

@@ -20,10 +20,11 @@ export function membershipHello(
   identity: Pick<NodeIdentity, 'membership'>,
   addresses: readonly string[],
   { formats, level }: PeerFormats = UNSAID,
+  hosts?: readonly string[],
 ): Uint8Array {
   const record = Buffer.from(identity.membership).toString('base64');
   return Buffer.from(
-    JSON.stringify({ version: 1, record, addresses, formats: [formats.oldest, formats.newest], level }),
+    JSON.stringify({ version: 1, record, addresses, formats: [formats.oldest, formats.newest], level, hosts }),
   );
 }
 
@@ -38,21 +39,24 @@ export function verifyHello(
       readonly ok: true;
       readonly nodeName: string;
       readonly addresses: readonly string[];
+      /** The IP addresses of its machine; older builds do not say. */
+      readonly hosts?: readonly string[];
       readonly witness?: true;
     } & PeerFormats)
   | { readonly ok: false; readonly reason: string } {
   let record: Uint8Array;
   let addresses: readonly string[];
-  let said: PeerFormats;
+  let said: PeerFormats & { readonly hosts?: readonly string[] };
   try {
     const fields = JSON.parse(Buffer.from(hello).toString()) as Readonly<Record<string, unknown>>;
-    const { record: text, addresses: places, level } = fields;
+    const { record: text, addresses: places, level, hosts } = fields;
     if (typeof text !== 'string' || !Array.isArray(places)) throw new Error('fields are missing');
     record = Buffer.from(text, 'base64');
     addresses = places.filter((address) => typeof address === 'string').slice(0, 16);
     said = {
       formats: parseRange(fields['formats']) ?? UNSAID.formats,
       level: typeof level === 'number' ? level : UNSAID.level,
+      ...(Array.isArray(hosts) ? { hosts: hosts.filter((host) => typeof host === 'string').slice(0, 64) } : {}),
     };
   } catch {
     return { ok: false, reason: 'its hello cannot be read' };

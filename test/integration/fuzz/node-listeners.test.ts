@@ -184,7 +184,6 @@ describe('listeners of a node, given fuzzed input', function () {
       clusterSecret: TEST_SECRET,
       listen: { host: HOST, port: 0 },
       maxConnections: 10,
-      dialTimeoutMs: 50_000,
       denied: () => false,
     });
     await stranger.start();

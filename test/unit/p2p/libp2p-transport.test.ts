@@ -135,11 +135,14 @@ describe('Libp2pTransport', () => {
     assert.deepEqual(saves, [[{ id, addresses }]]);
   });
 
-  it('finds a peer at any of many old addresses, though nobody answers at most of them', async () => {
+  it('finds a peer at any of many old addresses, though most of them lead nowhere', async () => {
     const [one, two] = [await peer('a'), await peer('b')];
-    const silent = Array.from({ length: 9 }, (_, i) => `192.0.2.${i + 1}:7443`);
-    one.addAddresses({ id: two.self.id, addresses: [...silent, ...two.self.addresses] });
+    const closing = Array.from({ length: 9 }, () => createServer((socket) => socket.destroy()).unref());
+    await Promise.all(closing.map((server) => once(server.listen(0, '127.0.0.1'), 'listening')));
+    const stale = closing.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
+    one.addAddresses({ id: two.self.id, addresses: [...stale, ...two.self.addresses] });
     await until(() => one.peers().length === 1, 'the one that answers', 30_000);
+    for (const server of closing) server.close();
   }).timeout(40_000);
 
   it('begins anew where it is now', async () => {
