@@ -5,6 +5,7 @@ import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { ApiEndpoint, ApiEndpoints, NodeLiveness } from '../control/controllers/index.js';
 import type { NodeHeartbeats } from '../control/apiserver/reads/node-leases.js';
+import { podNetworkAddress } from '../node/network/paths/status.js';
 import { MachineWatch, type TcpProbe, type Silenced } from '../p2p/machine-watch.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
@@ -23,6 +24,8 @@ export interface PeerAttributes {
   readonly displaced?: boolean;
   /** It runs only the store and the API, so it takes no roles and no pods. */
   readonly safeMode?: boolean;
+  /** A neighbour sees it at an address that its machine does not have. */
+  readonly behindNat?: boolean;
   /** Silent peers whose machines answer this one. */
   readonly answering?: readonly string[];
 }
@@ -67,10 +70,13 @@ export function createMachineWatch(
     silenced() {
       const members = nodesOf(membership);
       const heard = new Set(members.filter(({ liveness }) => liveness === 'alive').map(({ name }) => name));
-      const silent = members.filter(({ name }) => !heard.has(name)).map(silencedMember);
-      const known = new Set(members.map(({ name }) => name));
       const nodes = reader.list(NODES.group, NODES.resource) as unknown as readonly Node[];
-      return [...silent, ...nodes.filter(({ metadata }) => !known.has(metadata.name ?? '')).map(silencedNode)];
+      const nodeOf = ({ name }: Member) => nodes.find(({ metadata }) => metadata.name === name);
+      const silent = members.filter(({ name }) => !heard.has(name)).map((one) => silencedMember(one, nodeOf(one)));
+      const known = new Set(members.map(({ name }) => name));
+      const unheard = nodes.filter(({ metadata }) => !known.has(metadata.name ?? ''));
+      const hasNat = members.some((member) => attributesOf(member).behindNat === true);
+      return [...silent, ...unheard.map((node) => silencedNode(node, hasNat))];
     },
     heardOf: () =>
       new Set(
@@ -89,18 +95,29 @@ export function createMachineWatch(
   return watch;
 }
 
-function silencedMember(member: Member): Silenced {
+/** @param node its Node object, if there is one. */
+function silencedMember(member: Member, node: Node | undefined): Silenced {
+  const { name, reachableAt, slackMs = 0, closedWhileHeard = false } = member;
   const { address, apiPort, kubeletPort } = attributesOf(member);
+  if (reachableAt) {
+    // From here its own address may be another machine's, and its public one is a router's. The tunnel outlives the agent.
+    const inside = node && podNetworkAddress(node);
+    const tunnel = inside === undefined ? [] : [`${inside}:${kubeletPort}`];
+    return { name, addresses: [...tunnel, ...reachableAt], slackMs, presumedUp: closedWhileHeard };
+  }
   const ports = address === undefined ? [] : [kubeletPort, apiPort].map((port) => `${address}:${port}`);
-  return { name: member.name, addresses: [...member.addresses.slice(0, 2), ...ports] };
+  return { name, addresses: [...member.addresses.slice(0, 2), ...ports], slackMs };
 }
 
-function silencedNode({ metadata, status }: Node): Silenced {
+/** @param hasNat a node's own address may then be that of another machine at this site. */
+function silencedNode(node: Node, hasNat: boolean): Silenced {
+  const { metadata, status } = node;
   const port = status?.daemonEndpoints?.kubeletEndpoint?.Port;
   // Its IPv6 address is one of the pod network's, which says nothing of the machine.
-  const hosts = (status?.addresses ?? [])
+  const own = (status?.addresses ?? [])
     .filter(({ type, address }) => type === 'InternalIP' && !address.includes(':'))
     .map(({ address }) => address);
+  const hosts = hasNat ? [podNetworkAddress(node) ?? []].flat() : own;
   return { name: metadata.name ?? '', addresses: port === undefined ? [] : hosts.map((host) => `${host}:${port}`) };
 }
 

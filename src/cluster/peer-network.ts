@@ -94,6 +94,7 @@ export function createPeerNetwork(
       const member = membership.members().find(({ id, liveness }) => id === peer && liveness !== 'dead');
       return minorOf(member?.attributes['version']);
     },
+    rttMs: (peer) => membership.shortestRttMs?.(peer as PeerId),
     onChange: (listener) => membership.onChange(listener),
   };
 }

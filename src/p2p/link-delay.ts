@@ -6,12 +6,30 @@
 /** Longer samples come from a peer that was stopped, or from a wrong timestamp. */
 const MAX_SAMPLE_MS = 10_000;
 
+/** The shortest of so many samples is the link's own delay: a busy CPU at either end delays only some. */
+const WINDOW = 16;
+/** Links with a shorter round trip are local and get no slack, in milliseconds. */
+const LOCAL_MS = 10;
+/** TCP doubles its timeout with each loss of a segment: three in a row take about this many timeouts. */
+const TIMEOUTS = 8;
+/** A dead sequencer must still be replaced before the write leases of volumes run out, in milliseconds. */
+const MAX_SLACK_MS = 2_000;
+
 export class LinkDelay {
   /** Undefined until the first sample. */
   rttMs: number | undefined;
-  variationMs = 0;
+  /** The shortest recent round trip. */
+  floorMs: number | undefined;
+  private variationMs = 0;
+  private readonly recent: number[] = [];
   /** The other side's clock minus this one's, as of its last heartbeat. */
   private offsetMs: number | undefined;
+
+  /** How much longer than on a LAN the other side may be silent, in milliseconds. Undefined until the first sample. */
+  get slackMs(): number | undefined {
+    if (this.rttMs === undefined || this.floorMs === undefined) return undefined;
+    return this.floorMs < LOCAL_MS ? 0 : Math.min(TIMEOUTS * (this.rttMs + 4 * this.variationMs), MAX_SLACK_MS);
+  }
 
   /** What a heartbeat sent now returns to the other side. */
   echo(nowMs: number): number | null {
@@ -24,6 +42,8 @@ export class LinkDelay {
     if (typeof echoMs !== 'number') return;
     const sampleMs = nowMs - echoMs;
     if (!(sampleMs >= 0 && sampleMs <= MAX_SAMPLE_MS)) return;
+    if (this.recent.push(sampleMs) > WINDOW) this.recent.shift();
+    this.floorMs = Math.min(...this.recent);
     if (this.rttMs === undefined) {
       this.rttMs = sampleMs;
       return;

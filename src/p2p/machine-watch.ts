@@ -17,6 +17,13 @@ export interface Silenced {
   readonly name: string;
   /** `host:port` pairs at which it used to listen. */
   readonly addresses: readonly string[];
+  /** How much longer than on a LAN an answer may take, in milliseconds. */
+  readonly slackMs?: number;
+  /**
+   * There is reason to think that only its agent ended, and the way to the machine may depend on that agent. The machine counts as
+   * answering until it really has, for {@link PRESUMED_MS} at most.
+   */
+  readonly presumedUp?: boolean;
 }
 
 /** What a silent peer's machine shows. */
@@ -55,7 +62,8 @@ export interface MachineWatchOptions {
 }
 
 interface Machine {
-  addresses: readonly string[];
+  silenced: Silenced;
+  presumedUntilMs: number;
   readonly sinceMs: number;
   /** The last try; undefined before the first is over. */
   answered: boolean | undefined;
@@ -64,6 +72,8 @@ interface Machine {
   cancel: Cancel;
 }
 
+/** Time for an agent to restart, in milliseconds. */
+export const PRESUMED_MS = 15_000;
 /** Ports of a machine that are tried at once. */
 const MAX_ADDRESSES = 4;
 /** Machines that one peer names to the others, and characters of their names; beyond, they have to see for themselves. */
@@ -120,18 +130,20 @@ export class MachineWatch implements Service {
       this.machines.delete(name);
       this.shown.delete(name);
     }
-    for (const { name, addresses } of silenced.values()) {
-      const present = this.machines.get(name);
-      if (present) present.addresses = addresses;
-      else this.begin(name, addresses);
+    for (const one of silenced.values()) {
+      const present = this.machines.get(one.name);
+      if (present) present.silenced = one;
+      else this.begin(one);
     }
     this.conclude();
   }
 
-  private begin(name: string, addresses: readonly string[]): void {
+  private begin(silenced: Silenced): void {
+    const { name } = silenced;
     const sinceMs = this.deps.clock.monotonicMs();
     const machine: Machine = {
-      addresses,
+      silenced,
+      presumedUntilMs: silenced.presumedUp ? sinceMs + PRESUMED_MS : -Infinity,
       sinceMs,
       answered: undefined,
       darkSinceMs: undefined,
@@ -145,14 +157,16 @@ export class MachineWatch implements Service {
   private async tryAt(name: string, machine: Machine): Promise<void> {
     const { clock, tcpProbe } = this.deps;
     const { timeoutMs = 400, retryMs = 200, maxRetryMs = 10_000, againMs = 1_000 } = this.options;
-    const tries = machine.addresses.slice(0, MAX_ADDRESSES).map(async (address) => {
-      if (!(await tcpProbe(address, timeoutMs))) throw new Error('no answer');
+    const { addresses, slackMs = 0 } = machine.silenced;
+    const tries = addresses.slice(0, MAX_ADDRESSES).map(async (address) => {
+      if (!(await tcpProbe(address, timeoutMs + slackMs))) throw new Error('no answer');
     });
     const answered = await Promise.any(tries).then(
       () => true,
       () => false,
     );
     if (this.machines.get(name) !== machine) return;
+    if (answered) machine.presumedUntilMs = -Infinity;
     machine.answered = answered;
     this.conclude();
     const darkMs = clock.monotonicMs() - (machine.darkSinceMs ?? clock.monotonicMs());
@@ -164,7 +178,8 @@ export class MachineWatch implements Service {
   private conclude(): void {
     const heardOf = this.deps.heardOf();
     for (const [name, machine] of this.machines) {
-      const dark = machine.answered === false && !heardOf.has(name);
+      const isPresumed = this.deps.clock.monotonicMs() < machine.presumedUntilMs;
+      const dark = machine.answered === false && !heardOf.has(name) && !isPresumed;
       if (!dark) machine.darkSinceMs = undefined;
       else machine.darkSinceMs ??= this.deps.clock.monotonicMs();
     }

@@ -9,6 +9,8 @@
  * | suspect | a third peer has lost it too, none vouches for `askMs`   | dead    |
  * | suspect | nobody vouched for it for `confirmMs`                    | dead    |
  *
+ * On a long link, `timeoutMs` is extended by the member's `slackMs`, and `confirmMs` by a quarter of that.
+ *
  * A third peer that still hears a suspect vouches for it: it stays suspect (which counts as alive) as long as that goes
  * on, and what is meant for it can take the way over that third one. A connection that stays silent meanwhile is given up,
  * for a new one to be tried. A peer that finds its own timers late does not count that time as silence of others (Lifeguard: "Lifeguard: Local
@@ -36,6 +38,10 @@ export interface MemberState {
   sinceMs: number;
   connected: boolean;
   lastHeardMs: number;
+  /** Added to the timeouts for a long link; see `link-delay.ts`. */
+  slackMs: number;
+  /** Its last connection was closed while it was still being heard. */
+  closedWhileHeard: boolean;
   /** When a suspect is dead unless somebody vouches for it or it is heard. */
   deadlineMs: number;
   nextAskMs: number;
@@ -53,7 +59,7 @@ export type MembershipEvent =
   | { readonly type: 'connected'; readonly peer: PeerInfo }
   | { readonly type: 'disconnected'; readonly id: PeerId }
   | { readonly type: 'refused'; readonly id: PeerId }
-  | { readonly type: 'heard'; readonly id: PeerId }
+  | { readonly type: 'heard'; readonly id: PeerId; readonly slackMs?: number | undefined }
   /** A third peer's answer about a suspect. */
   | {
       readonly type: 'opinion';
@@ -89,9 +95,9 @@ export const newMembershipState = (): MembershipState => ({ members: new Map() }
 /** When the next tick has something to do, if nothing is heard until then. */
 export function nextLookMs({ members }: MembershipState, watched: Watched, { timeoutMs }: MembershipTiming): number {
   let nextMs = Infinity;
-  for (const { peer, liveness, lastHeardMs, deadlineMs, nextAskMs } of members.values()) {
+  for (const { peer, liveness, lastHeardMs, slackMs, deadlineMs, nextAskMs } of members.values()) {
     if (liveness === 'suspect') nextMs = Math.min(nextMs, deadlineMs, nextAskMs);
-    else if (liveness === 'alive' && watched(peer.id)) nextMs = Math.min(nextMs, lastHeardMs + timeoutMs);
+    else if (liveness === 'alive' && watched(peer.id)) nextMs = Math.min(nextMs, lastHeardMs + timeoutMs + slackMs);
   }
   return nextMs;
 }
@@ -110,11 +116,13 @@ export function decide(
   switch (event.type) {
     case 'disconnected':
       member.connected = false;
+      member.closedWhileHeard = member.liveness === 'alive' && nowMs - member.lastHeardMs < timing.timeoutMs;
       return suspect(state, member, nowMs, timing);
     case 'refused':
       return member.connected ? [] : bury(state, member, nowMs, timing);
     case 'heard':
       member.lastHeardMs = nowMs;
+      member.slackMs = event.slackMs ?? member.slackMs;
       return revive(member, nowMs);
     case 'opinion':
       weigh(member, event, nowMs, timing);
@@ -134,6 +142,8 @@ function connected(state: MembershipState, peer: PeerInfo, nowMs: number): Membe
     state.members.set(peer.id, {
       peer,
       ...rest,
+      slackMs: 0,
+      closedWhileHeard: false,
       deadlineMs: 0,
       nextAskMs: 0,
       vouchedMs: -Infinity,
@@ -143,6 +153,7 @@ function connected(state: MembershipState, peer: PeerInfo, nowMs: number): Membe
   }
   present.peer = peer;
   present.connected = true;
+  present.closedWhileHeard = false;
   present.lastHeardMs = nowMs;
   revive(present, nowMs);
   return [{ type: 'changed' }];
@@ -163,7 +174,7 @@ function suspect(
 ): MembershipAction[] {
   if (member.liveness !== 'alive') return [];
   turn(member, 'suspect', nowMs);
-  member.deadlineMs = nowMs + timing.confirmMs;
+  member.deadlineMs = nowMs + confirmMs(member, timing);
   member.vouchedMs = -Infinity;
   member.vouchedBy = undefined;
   return [{ type: 'changed' }, ...enquire(state, member, nowMs, timing)];
@@ -198,9 +209,9 @@ function weigh(
   if (opinion.connected && opinion.heardAgoMs < timing.timeoutMs / 2) {
     member.vouchedMs = nowMs;
     member.vouchedBy = opinion.from;
-    member.deadlineMs = nowMs + timing.confirmMs;
-  } else if (nowMs - member.vouchedMs >= timing.confirmMs)
-    member.deadlineMs = Math.min(member.deadlineMs, nowMs + timing.askMs);
+    member.deadlineMs = nowMs + confirmMs(member, timing);
+  } else if (nowMs - member.vouchedMs >= confirmMs(member, timing))
+    member.deadlineMs = Math.min(member.deadlineMs, nowMs + timing.askMs + member.slackMs / 4);
 }
 
 function bury(
@@ -236,7 +247,8 @@ function tick(
   }
   const actions: MembershipAction[] = [];
   for (const member of state.members.values()) {
-    if (member.liveness === 'alive' && watched(member.peer.id) && nowMs - member.lastHeardMs >= timing.timeoutMs)
+    const isOverdue = nowMs - member.lastHeardMs >= timing.timeoutMs + member.slackMs;
+    if (member.liveness === 'alive' && watched(member.peer.id) && isOverdue)
       actions.push(...suspect(state, member, nowMs, timing));
     else if (member.liveness === 'suspect' && nowMs >= member.deadlineMs)
       actions.push(...bury(state, member, nowMs, timing));
@@ -248,6 +260,8 @@ function tick(
   }
   return actions;
 }
+
+const confirmMs = ({ slackMs }: MemberState, timing: MembershipTiming) => timing.confirmMs + slackMs / 4;
 
 function turn(member: MemberState, liveness: Liveness, nowMs: number): void {
   member.liveness = liveness;

@@ -46,6 +46,9 @@ export const DEFAULT_TIMING: MembershipTiming = {
 /** Most of what wakes an idle agent. More than four in the time after which somebody is missed find nobody sooner. */
 export const HEARTBEAT_MS = 250;
 
+/** Peers that are not watched get one heartbeat in so many, which keeps their round-trip times current. */
+const UNWATCHED_EVERY = 40;
+
 const CHANNEL = 'membership';
 const MAX_ATTRIBUTE_BYTES = 4096;
 const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'tunnel'];
@@ -85,6 +88,7 @@ export class Membership implements Service, MembershipView {
   private watchAll = true;
   /** When the next heartbeats are due: with them, this peer looks who is silent. */
   private beatMs = 0;
+  private beats = 0;
   /** A look that cannot wait until then. */
   private look: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
   private cancels: Cancel[] = [];
@@ -141,10 +145,12 @@ export class Membership implements Service, MembershipView {
 
   members(): readonly Member[] {
     const self: Member = { ...this.self, liveness: 'alive', sinceMs: this.startedMs, attributes: this.own };
-    const others = [...this.state.members.values()].map(({ peer, liveness, sinceMs }) => ({
+    const others = [...this.state.members.values()].map(({ peer, liveness, sinceMs, slackMs, closedWhileHeard }) => ({
       ...peer,
       liveness,
       sinceMs,
+      slackMs,
+      closedWhileHeard,
       attributes: trusted(peer, this.attributes.get(peer.id)?.value ?? {}),
     }));
     return [self, ...others].toSorted((a, b) => (a.id < b.id ? -1 : 1));
@@ -166,6 +172,10 @@ export class Membership implements Service, MembershipView {
   /** The smoothed round-trip time to a connected peer; undefined until measured, and of older builds. */
   rttMs(id: PeerId): number | undefined {
     return this.delays.get(id)?.rttMs;
+  }
+
+  shortestRttMs(id: PeerId): number | undefined {
+    return this.delays.get(id)?.floorMs;
   }
 
   onChange(listener: () => void): () => void {
@@ -199,7 +209,8 @@ export class Membership implements Service, MembershipView {
   }
 
   private beat(): void {
-    for (const peer of this.transport.peers()) if (this.watches(peer.id)) this.heartbeat(peer.id, null);
+    const toAll = ++this.beats % UNWATCHED_EVERY === 0;
+    for (const peer of this.transport.peers()) if (toAll || this.watches(peer.id)) this.heartbeat(peer.id, null);
     const dueMs = this.beatMs;
     this.beatMs = this.deps.clock.monotonicMs() + this.heartbeatMs;
     this.tick(dueMs);
@@ -241,10 +252,11 @@ export class Membership implements Service, MembershipView {
 
   private receive(from: PeerId, bytes: Uint8Array): void {
     const message = this.packr.unpack(bytes) as Message;
-    this.feed({ type: 'heard', id: from });
+    const delay = this.delays.get(from);
+    if (message[0] === 0) delay?.received(message[3], message[4], this.deps.clock.monotonicMs());
+    this.feed({ type: 'heard', id: from, slackMs: delay?.slackMs });
     switch (message[0]) {
       case 0:
-        this.delays.get(from)?.received(message[3], message[4], this.deps.clock.monotonicMs());
         // The first heartbeat of a connection is answered at once, so that its delay is known after one round trip.
         if (message[4] === null) this.heartbeat(from, null);
         this.learn(from, message[1], message[2]);
@@ -284,8 +296,8 @@ export class Membership implements Service, MembershipView {
     if (!member) return;
     const heardAgoMs = this.deps.clock.monotonicMs() - member.lastHeardMs;
     const fine = member.connected && member.liveness === 'alive';
-    // Who is not watched is not heard regularly: an open connection says nothing either way.
-    if (fine && !this.watches(about) && heardAgoMs >= this.timing.timeoutMs / 2) return;
+    // Who is not watched, or far away, is not heard regularly: an open connection says nothing either way.
+    if (fine && (!this.watches(about) || member.slackMs > 0) && heardAgoMs >= this.timing.timeoutMs / 2) return;
     this.send(to, [3, about, fine, heardAgoMs]);
   }
 

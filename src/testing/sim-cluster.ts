@@ -64,6 +64,8 @@ export interface SimClusterOptions {
   readonly witnesses?: number;
   /** How links behave. */
   readonly link?: Partial<LinkOptions>;
+  /** Peers that cannot reach each other connect through others; off unless told. */
+  readonly relays?: boolean;
   /** Differences from the default settings of every replica. */
   readonly settings?: Partial<ReplicaSettings>;
   /** When documents are squashed, if not as usual. */
@@ -309,7 +311,7 @@ export class SimCluster {
   constructor(readonly options: SimClusterOptions) {
     this.random = seededRandom(options.seed);
     this.policies = policiesOf(options);
-    const network = { clock: this.clock, random: this.random };
+    const network = { clock: this.clock, random: this.random, relays: options.relays === true };
     this.network = new SimNetwork(options.link ? { ...network, link: options.link } : network);
     this.peers = [];
     for (let i = 0; i < options.peers; i++) this.enlist();

@@ -1,5 +1,6 @@
 /** A connection of a simulated network, and what is under way on it. */
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
+import type { Hop } from './sim-circuits.js';
 
 /** What a connection needs of the transport at either end. */
 export interface Endpoint {
@@ -30,7 +31,12 @@ export interface Lane {
 export class SimConnection {
   readonly ends: readonly [End, End];
 
-  constructor(a: Endpoint, b: Endpoint) {
+  /** @param hops the direct connections that a relayed one runs over. */
+  constructor(
+    a: Endpoint,
+    b: Endpoint,
+    readonly hops?: readonly Hop[],
+  ) {
     this.ends = [newEnd(a), newEnd(b)];
   }
 

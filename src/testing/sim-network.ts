@@ -5,12 +5,14 @@
  * arrives late, or never), one-way and bridging splits, processes that die with or without the kernel saying goodbye. On
  * request it is worse than the real one ever is: messages arrive twice, or overtake each other.
  *
- * Peers of one network know each other and connect by themselves once they are started and can talk both ways.
+ * Peers of one network know each other and connect by themselves once they are started and can talk both ways; with `relays`,
+ * also through others.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
+import { findCircuit, hopsFrom, type Hop } from './sim-circuits.js';
 import { SimConnection, type End, type Endpoint, type Lane } from './sim-connection.js';
 import { SimTransport } from './sim-transport.js';
 
@@ -24,6 +26,8 @@ export interface LinkOptions {
   readonly breakChance: number;
   /** Chance that a message is lost though the connection stays (its stream was reset and opened again), 0 to 1. */
   readonly lossChance: number;
+  /** Chance that a packet is lost, so that TCP sends it again after a timeout that doubles with each loss, 0 to 1. */
+  readonly retransmitChance: number;
   /** Chance that a hop of a gossip message is lost, 0 to 1. */
   readonly gossipLossChance: number;
   /** Chance that a message arrives once more, up to {@link ECHO_MS} later, 0 to 1. More than a stream ever does. */
@@ -39,6 +43,8 @@ export interface SimNetworkOptions {
   readonly link?: Partial<LinkOptions>;
   /** The longest wait before peers that lost each other try again, in milliseconds; 1000 unless told. */
   readonly redialMs?: number;
+  /** Peers that cannot reach each other connect through others; off unless told, as between older builds. */
+  readonly relays?: boolean;
   /** Bytes that may be under way to one peer before `send` refuses; 64 MiB unless told. */
   readonly sendBufferBytes?: number;
 }
@@ -48,6 +54,7 @@ const DEFAULT_LINK: LinkOptions = {
   jitterMs: 0.5,
   breakChance: 0,
   lossChance: 0,
+  retransmitChance: 0,
   gossipLossChance: 0,
   duplicateChance: 0,
   overtakeChance: 0,
@@ -55,6 +62,8 @@ const DEFAULT_LINK: LinkOptions = {
 
 /** How late a message may arrive once more, in milliseconds. */
 const ECHO_MS = 300;
+/** What Linux adds to the round trip, at least, before it sends a segment again, in milliseconds. */
+const RETRANSMIT_MS = 200;
 
 export class SimNetwork {
   readonly clock: Clock;
@@ -64,6 +73,7 @@ export class SimNetwork {
   private readonly dialing = new Map<string, Cancel>();
   private readonly links = new Map<string, Partial<LinkOptions>>();
   private readonly blocked = new Set<string>();
+  private readonly separated = new Set<string>();
   private readonly slowMs = new Map<PeerId, number>();
   private readonly frozenUntilMs = new Map<PeerId, number>();
   private readonly base: LinkOptions;
@@ -123,6 +133,11 @@ export class SimNetwork {
     if (!oneWay) this.blocked.add(wayKey(b, a));
   }
 
+  /** Two peers can never reach each other directly, as behind two NATs. No {@link heal} changes that. */
+  separate(a: PeerId, b: PeerId): void {
+    this.separated.add(wayKey(a, b)).add(wayKey(b, a));
+  }
+
   /** Mends the cuts between two peers, or all of them. Stalled messages of connections that still exist arrive. */
   heal(a?: PeerId, b?: PeerId): void {
     if (a === undefined || b === undefined) this.blocked.clear();
@@ -135,7 +150,8 @@ export class SimNetwork {
 
   /** True when what `a` sends can reach `b`. */
   reaches(a: PeerId, b: PeerId): boolean {
-    return !this.blocked.has(wayKey(a, b));
+    const key = wayKey(a, b);
+    return !this.blocked.has(key) && !this.separated.has(key);
   }
 
   /**
@@ -170,7 +186,8 @@ export class SimNetwork {
       mine.open = false;
       if (silent) continue;
       this.connections.delete(key);
-      this.closeFar(connection, id, true);
+      this.closeFar(connection, id, !connection.hops);
+      this.closeCircuits(connection);
     }
   }
 
@@ -213,7 +230,7 @@ export class SimNetwork {
     const queue: PeerId[] = [from.self.id];
     for (let at = queue.shift(); at !== undefined; at = queue.shift()) {
       for (const to of this.live.keys()) {
-        if (reached.has(to) || !this.connected(at, to) || !this.reaches(at, to)) continue;
+        if (reached.has(to) || !this.connected(at, to) || !this.passes(at, to)) continue;
         if (this.random.next() < this.link(at, to).gossipLossChance) continue;
         const arrivalMs = (reached.get(at) ?? 0) + this.delay(at, to);
         reached.set(to, arrivalMs);
@@ -251,10 +268,30 @@ export class SimNetwork {
     return own ? { ...this.base, ...own } : this.base;
   }
 
+  private hops(from: PeerId, to: PeerId): readonly Hop[] | undefined {
+    const hops = this.options.relays ? this.connections.get(pairKey(from, to))?.hops : undefined;
+    return hops && hopsFrom(hops, from);
+  }
+
+  /** As {@link reaches}, by the way that their connection takes. */
+  private passes(from: PeerId, to: PeerId): boolean {
+    const passesHop = (hop: Hop) =>
+      hop.connection.ends.every(({ open }) => open) && this.reaches(hop.from, hop.to) && this.frozenForMs(hop.to) <= 0;
+    return this.hops(from, to)?.every(passesHop) ?? this.reaches(from, to);
+  }
+
   private delay(from: PeerId, to: PeerId): number {
+    const hops = this.hops(from, to);
+    return hops ? hops.reduce((ms, hop) => ms + this.directDelay(hop.from, hop.to), 0) : this.directDelay(from, to);
+  }
+
+  private directDelay(from: PeerId, to: PeerId): number {
     const link = this.link(from, to);
     const slow = this.slownessOf(from) + this.slownessOf(to);
-    return link.delayMs + slow + (link.jitterMs > 0 ? this.random.next() * link.jitterMs : 0);
+    let lostMs = 0;
+    while (link.retransmitChance > 0 && this.random.next() < link.retransmitChance)
+      lostMs = 2 * lostMs + 2 * link.delayMs + link.jitterMs + RETRANSMIT_MS;
+    return link.delayMs + slow + lostMs + (link.jitterMs > 0 ? this.random.next() * link.jitterMs : 0);
   }
 
   private carry(from: PeerId, far: End, channel: string, lane: Lane): void {
@@ -263,7 +300,7 @@ export class SimNetwork {
     lane.lastArrivalMs = Math.max(nowMs + this.delay(from, to), lane.lastArrivalMs);
     this.clock.timer(lane.lastArrivalMs - nowMs, () => {
       if (!far.open) return;
-      if (!this.reaches(from, to) || this.frozenForMs(to) > 0) {
+      if (!this.passes(from, to) || this.frozenForMs(to) > 0) {
         lane.stalled++;
         return;
       }
@@ -284,12 +321,45 @@ export class SimNetwork {
       for (const far of connection.ends) {
         const to = far.owner.self.id;
         const from = connection.far(to).owner.self.id;
-        if (!far.open || !this.reaches(from, to) || this.frozenForMs(to) > 0) continue;
+        if (!far.open || !this.passes(from, to) || this.frozenForMs(to) > 0) continue;
         for (const [channel, lane] of far.lanes)
           for (; lane.stalled > 0; lane.stalled--) this.carry(from, far, channel, lane);
       }
+    this.dialAll();
+  }
+
+  private dialAll(): void {
     for (const a of this.live.keys())
-      for (const b of this.live.keys()) if (a < b && !this.connected(a, b)) this.dialSoon(a, b);
+      for (const b of this.live.keys()) if (a < b && this.needsDial(a, b)) this.dialSoon(a, b);
+  }
+
+  /** Not connected, or relayed although there is a direct way. */
+  private needsDial(a: PeerId, b: PeerId): boolean {
+    return !this.connected(a, b) || (this.hops(a, b) !== undefined && this.reaches(a, b) && this.reaches(b, a));
+  }
+
+  private circuit(a: PeerId, b: PeerId): readonly Hop[] | undefined {
+    if (!this.options.relays) return undefined;
+    return findCircuit(a, b, [...this.live.keys()], (from, to) => {
+      const isUsable = this.connected(from, to) && this.reaches(from, to) && this.reaches(to, from);
+      return isUsable && !this.hops(from, to) && this.frozenForMs(to) <= 0
+        ? this.connections.get(pairKey(from, to))
+        : undefined;
+    });
+  }
+
+  /** Ends the relayed connections that run over that one. */
+  private closeCircuits(under: SimConnection): void {
+    if (!this.options.relays) return;
+    for (const [key, connection] of this.connections) {
+      if (!connection.hops?.some((hop) => hop.connection === under)) continue;
+      const [a, b] = [connection.ends[0].owner.self.id, connection.ends[1].owner.self.id];
+      this.clock.timer(this.delay(a, b), () => {
+        if (this.connections.get(key) === connection) this.connections.delete(key);
+        for (const id of [a, b]) this.closeEnd(connection, id);
+        this.dialSoon(a, b);
+      });
+    }
   }
 
   private breakConnection(connection: SimConnection): void {
@@ -306,6 +376,7 @@ export class SimNetwork {
     mine.open = false;
     mine.lanes.clear();
     mine.owner.disconnected(connection.far(id).owner.self.id, connection);
+    this.closeCircuits(connection);
   }
 
   /** The other side learns that `id` closed, one delay later, if the way is free then; else when it next matters. */
@@ -314,7 +385,7 @@ export class SimNetwork {
     const other = far.owner.self.id;
     const peer = connection.end(id).owner.self;
     this.clock.timer(this.delay(id, other), () => {
-      if (!this.reaches(id, other)) return;
+      if (!connection.hops && !this.reaches(id, other)) return;
       this.closeEnd(connection, other);
       if (gone) this.redialRefused(far.owner, peer);
     });
@@ -342,8 +413,10 @@ export class SimNetwork {
 
   private dial(a: PeerId, b: PeerId): void {
     const [left, right] = [this.live.get(a), this.live.get(b)];
-    if (!left || !right || this.connected(a, b)) return;
-    if (!this.reaches(a, b) || !this.reaches(b, a)) return; // `heal` dials again
+    if (!left || !right || !this.needsDial(a, b)) return;
+    const isDirect = this.reaches(a, b) && this.reaches(b, a);
+    const hops = isDirect ? undefined : this.circuit(a, b);
+    if (!isDirect && !hops) return; // `heal`, or the next direct connection, dials again
     const [atLeft, atRight] = [left.admit(right), right.admit(left)];
     if (!atLeft || !atRight) {
       this.dialSoon(a, b);
@@ -354,10 +427,11 @@ export class SimNetwork {
     if (old) this.replace(old);
     left.dropped(right.self.id);
     right.dropped(left.self.id);
-    const connection = new SimConnection(left, right);
+    const connection = new SimConnection(left, right, hops);
     this.connections.set(key, connection);
     left.connected(atLeft, connection);
     right.connected(atRight, connection);
+    if (isDirect && this.options.relays) this.dialAll();
   }
 
   /** A half-open connection is noticed when the peer comes back with a new one. */

@@ -1,6 +1,7 @@
 /** One peer's end of a simulated network. */
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerId, PeerInfo, PeerPath, Transport, TransportEvents } from '../p2p/transport.js';
+import { hopsFrom } from './sim-circuits.js';
 import type { SimConnection } from './sim-connection.js';
 
 /** What a transport needs of `SimNetwork`. */
@@ -48,7 +49,9 @@ export class SimTransport implements Transport {
   }
 
   pathOf(peer: PeerId): PeerPath | undefined {
-    return this.present.has(peer) ? {} : undefined;
+    const connection = this.present.get(peer)?.connection;
+    const relay = connection?.hops && hopsFrom(connection.hops, this.self.id)[0]?.to;
+    return connection && (relay === undefined ? {} : { relay });
   }
 
   subscribe(events: TransportEvents): () => void {

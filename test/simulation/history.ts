@@ -9,6 +9,7 @@ import { JOINING, SPLITTING, strike, WHOLE, type Fault, type FaultContext } from
 import { sizeOf } from './history-shape.js';
 import { Removals } from './removals.js';
 import { checkSessions } from './session-guarantees.js';
+import { topologyOf } from './topologies.js';
 import type { Trait } from './trait.js';
 import { Upgrades } from './upgrades.js';
 
@@ -45,7 +46,8 @@ export type Breakage = Partial<Omit<SimClusterOptions, 'seed' | 'peers' | 'onLog
 
 function clusterFor(seed: number, random: Random, breakage: Breakage, onLog?: SimClusterOptions['onLog']) {
   const { peers, rounds } = sizeOf(seed, random);
-  const whole = breakage.whole ?? random.int(3) === 0;
+  const topology = breakage.whole === undefined && breakage.trait === undefined ? topologyOf(seed) : undefined;
+  const whole = breakage.whole ?? (random.int(3) === 0 && !topology?.splits);
   const link = {
     ...(random.int(5) === 0 ? { lossChance: 0.003, breakChance: 0.0005 } : {}),
     ...(random.int(5) === 0 ? { duplicateChance: 0.02 } : {}),
@@ -61,11 +63,16 @@ function clusterFor(seed: number, random: Random, breakage: Breakage, onLog?: Si
     ...(random.int(4) === 0 ? { documentLimits: { changes: 0, bytes: 0 } } : {}),
     // Now and then each peer works on its documents by itself.
     shareDocuments: random.int(20) !== 0,
-    settings: random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {},
+    ...topology?.options,
+    settings: {
+      ...(random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {}),
+      ...topology?.options.settings,
+    },
     disk: { tears: (key) => key.startsWith(FRAME_RANGE[0]) },
     ...others,
   });
-  return { cluster, rounds, whole, link };
+  topology?.arrange(cluster, random);
+  return { cluster, rounds, whole, link, topology };
 }
 
 export async function runHistory(
@@ -81,9 +88,15 @@ export async function runHistory(
     trait?.onLog?.(peer, message);
     onLog?.(ms, peer, level, message, fields);
   };
-  const { cluster, rounds, whole, link } = clusterFor(seed, random, breakage, name === 'none' ? onLog : listen);
+  const { cluster, rounds, whole, link, topology } = clusterFor(
+    seed,
+    random,
+    breakage,
+    name === 'none' ? onLog : listen,
+  );
   const peers = cluster.peers.length;
   const faults: string[] = whole ? [] : Object.keys(link);
+  if (topology) faults.push(topology.name);
   const note = (what: string) => {
     faults.push(what);
     onLog?.(cluster.clock.monotonicMs(), '*', 'fault', what);

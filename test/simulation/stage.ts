@@ -1,7 +1,7 @@
 /** A simulated cluster for one situation after the other, with what a test says and asks of it. */
 import assert from 'node:assert/strict';
 import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 
 export class Stage {
@@ -9,8 +9,13 @@ export class Stage {
 
   private constructor(readonly cluster: SimCluster) {}
 
-  static async of(peers: number, seed: number, witnesses = 0): Promise<Stage> {
-    const cluster = new SimCluster({ seed, peers, witnesses });
+  static async of(
+    peers: number,
+    seed: number,
+    witnesses = 0,
+    options: Partial<SimClusterOptions> = {},
+  ): Promise<Stage> {
+    const cluster = new SimCluster({ seed, peers, witnesses, ...options });
     await cluster.found();
     const stage = new Stage(cluster);
     const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'default' } };

@@ -40,7 +40,7 @@ export interface Sealer {
 /** What a witness may be told: what a follower needs, with frames and records sealed. */
 export const toWitness = (seal: Sealer): Allowlist => ({
   state: { state: 'plain' },
-  prepare: { epoch: 'plain', component: 'plain', removed: 'plain' },
+  prepare: { epoch: 'plain', component: 'plain', removed: 'plain', succeeds: 'plain' },
   view: { view: 'plain', commit: 'plain' },
   append: { epoch: 'plain', previous: 'plain', frame: (bytes) => seal.frame(bytes), commit: 'plain' },
   commit: { epoch: 'plain', revision: 'plain' },

@@ -31,6 +31,8 @@ export interface PeerNetwork {
   isWitness?(peer: string): boolean;
   /** Whether a peer would not run a control-plane role that it was given. */
   declinesRoles?(peer: string): boolean;
+  /** The round-trip time to a peer in milliseconds; undefined while it is not known. */
+  rttMs?(peer: string): number | undefined;
   onChange(listener: () => void): () => void;
 }
 
@@ -61,6 +63,10 @@ export interface ReplicaOptions {
   readonly bootGraceMs: number;
   /** How long a peer waits for the sequencer that it promised, or that it hears of, to take it in, in milliseconds. */
   readonly inviteMs: number;
+  /** For how long another peer must be closer to a majority before the sequencer hands over to it, in milliseconds. */
+  readonly handoverAfterMs: number;
+  /** The least time between the first two handovers of one peer, in milliseconds; it doubles with each. */
+  readonly handoverPauseMs: number;
   /** How long a request waits for a sequencer and its answer, in milliseconds. */
   readonly requestMs: number;
   /** How long requests still wait for a sequencer to appear once this peer is about to end, in milliseconds. */
@@ -93,6 +99,8 @@ export const DEFAULT_REPLICA_OPTIONS: ReplicaOptions = {
   successionMs: 150,
   bootGraceMs: 1_500,
   inviteMs: 2_000,
+  handoverAfterMs: 10_000,
+  handoverPauseMs: 60_000,
   requestMs: 10_000,
   windDownMs: 2_000,
   resendMs: 1_000,
@@ -122,6 +130,7 @@ export interface ReplicaContext {
   kubernetesOf?(peer: string): number | undefined;
   isWitness(peer: string): boolean;
   declinesRoles?(peer: string): boolean;
+  rttMs?(peer: string): number | undefined;
   /** What a merge overrode, once. */
   onMerge(report: MergeReport): void;
 }

@@ -6,14 +6,15 @@
  * |---|---|---|
  * | idle | no sequencer | one invites it, or it is its turn to stand |
  * | candidate | asked the living peers for their promise | enough answered, or somebody with a higher claim asks |
- * | leading | is the sequencer | a higher epoch shows up |
+ * | leading | is the sequencer | a higher epoch shows up, or it hands over |
  * | following | promised an epoch | its sequencer dies, or a higher claim asks |
  */
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
 import type { ReplicaContext } from './context.js';
 import type { LeaderTerm } from './leader-term.js';
 import { isRevoked } from './revoked-peer.js';
-import type { Component, PeerState, RoleHolder, View } from './view.js';
+import { majorityRtt } from './placement.js';
+import { acknowledgers, type Component, type PeerState, type RoleHolder, type View } from './view.js';
 
 export type ReplicaMode = 'idle' | 'candidate' | 'leading' | 'following';
 
@@ -138,6 +139,24 @@ export class ElectionState {
     this.events.onView();
   }
 
+  /** Ends this peer's term after a handover. Followers are not told yet: they would start an election of their own. */
+  retire(): void {
+    this.enter('idle');
+    this.idleSinceMs = this.context.clock.monotonicMs();
+    this.statesSentMs = this.idleSinceMs;
+    this.standFromMs = this.idleSinceMs + this.context.options.inviteMs;
+  }
+
+  /** See {@link PeerState.majorityRttMs}. */
+  get majorityRttMs(): number | undefined {
+    const { view, context } = this;
+    if (!view || context.isWitness(context.self)) return undefined;
+    const others = acknowledgers(view.voters, (peer) => context.isWitness(peer)).filter(
+      (peer) => peer !== context.self,
+    );
+    return majorityRtt(others.map((peer) => context.rttMs?.(peer)));
+  }
+
   /** The group this peer is in has another view. */
   tookView(view: View): void {
     const { storage } = this.context;
@@ -152,10 +171,10 @@ export class ElectionState {
   }
 
   /** Asks a peer to follow that epoch. */
-  prepare(peer: string, epoch: Epoch, component: Component | null): void {
+  prepare(peer: string, epoch: Epoch, component: Component | null, succeeds?: Epoch): void {
     const leader = this.peerStates.get(peer)?.leader ?? '';
     const removed = leader !== '' && isRevoked(this.context.state.table, leader) ? { removed: leader } : {};
-    this.context.send(peer, { t: 'prepare', epoch, component, ...removed });
+    this.context.send(peer, { t: 'prepare', epoch, component, ...removed, ...(succeeds && { succeeds }) });
   }
 
   /**
@@ -205,23 +224,26 @@ export class ElectionState {
   }
 
   peerState(): PeerState {
-    const { view } = this;
+    const { view, context } = this;
+    const majorityRttMs = context.declinesRoles?.(context.self) ? undefined : this.majorityRttMs;
     return {
       epoch: view?.epoch ?? this.promised,
       leader: this.leader,
       size: view?.members.length ?? 0,
-      head: this.context.state.head,
+      head: context.state.head,
+      ...(majorityRttMs === undefined ? {} : { majorityRttMs }),
     };
   }
 
   broadcastState(): void {
     this.statesSentMs = this.context.clock.monotonicMs();
     this.noteContacts();
-    for (const peer of this.context.alive()) this.sendState(peer);
+    const state = this.peerState();
+    for (const peer of this.context.alive()) this.sendState(peer, state);
   }
 
-  private sendState(peer: string): void {
-    if (peer !== this.context.self) this.context.send(peer, { t: 'state', state: this.peerState() });
+  private sendState(peer: string, state = this.peerState()): void {
+    if (peer !== this.context.self) this.context.send(peer, { t: 'state', state });
   }
 
   /** Who is in step with this peer has what it has. */

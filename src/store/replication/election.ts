@@ -63,7 +63,7 @@ export class Election {
    * Asks all living peers to follow a new epoch of this peer. Whoever waits for an answer asks the next term. A peer that knows
    * that it was removed does not: alone, it would acknowledge what nobody will ever take from it.
    */
-  stand(component: Component | null): void {
+  stand(component: Component | null, succeeds?: Epoch): void {
     const { electionState, context } = this;
     if (context.isWitness(context.self) || isRevoked(context.state.table, context.self)) return;
     electionState.enter('candidate');
@@ -87,7 +87,7 @@ export class Election {
           cancel();
           cancel = gather();
         }
-        for (const peer of asked) electionState.prepare(peer, epoch, component);
+        for (const peer of asked) electionState.prepare(peer, epoch, component, succeeds);
         this.check();
       },
       (error: unknown) => electionState.fail(error),
@@ -105,7 +105,7 @@ export class Election {
   }
 
   /** Another peer asks for this one's promise. */
-  onPrepare(from: string, { epoch, component, removed }: Message & { t: 'prepare' }): void {
+  onPrepare(from: string, { epoch, component, removed, succeeds }: Message & { t: 'prepare' }): void {
     const { electionState, context } = this;
     if (electionState.isBarred(from)) return;
     if (removed !== undefined) electionState.bar(removed);
@@ -122,7 +122,8 @@ export class Election {
     const { view, mode } = electionState;
     const leaderAlive =
       mode === 'leading' || (mode === 'following' && context.alive().includes(electionState.following));
-    if (order > 0 && view && leaderAlive && electionState.leader !== from) {
+    const isHandedOver = view !== undefined && succeeds !== undefined && sameEpoch(succeeds, view.epoch);
+    if (order > 0 && view && leaderAlive && electionState.leader !== from && !isHandedOver) {
       if (!component || compareComponents(component, componentOf(view)) <= 0) {
         refuse(component ? 'larger' : 'leader-alive');
         return;
@@ -132,10 +133,12 @@ export class Election {
     this.follow(from, epoch);
   }
 
-  /** A fuller log than the candidate's asks this peer to stand in its place. */
-  onStand(epoch: Epoch): void {
+  /** A fuller log than the candidate's asks this peer to stand in its place, or its sequencer hands over to it. */
+  onStand(from: string, { epoch, handover }: Message & { t: 'stand' }): void {
     const { mode, promised } = this.electionState;
-    if (mode !== 'leading' && compareEpochs(epoch, promised) >= 0) this.stand(null);
+    if (handover) {
+      if (this.electionState.follows(from, epoch)) this.stand(null, epoch);
+    } else if (mode !== 'leading' && compareEpochs(epoch, promised) >= 0) this.stand(null);
   }
 
   onPromise(from: string, epoch: Epoch, head: Position): void {

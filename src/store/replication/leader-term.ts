@@ -60,6 +60,8 @@ export class LeaderTerm {
   private readonly conflicts: ConflictLog;
   private stood: MajorityStanding | undefined;
   private over = false;
+  /** During a handover: writes are sent back, and their peers try again. */
+  paused = false;
 
   constructor(
     private readonly context: ReplicaContext,
@@ -145,7 +147,7 @@ export class LeaderTerm {
 
   /** Executes a request, once, and resolves when its answer may be given. Rejects with {@link TermEnded}. */
   submit(id: string, request: unknown): Promise<Answer> {
-    if (this.isLast) return Promise.reject(new TermEnded());
+    if (this.paused || this.isLast) return Promise.reject(new TermEnded());
     return this.executions.submit(id, request);
   }
 
@@ -320,6 +322,13 @@ export class LeaderTerm {
   /** Every member is on the line, and has all of it. */
   get isSettled(): boolean {
     return this.feeds.isSettled;
+  }
+
+  /** No write waits for its answer, and that voter has the whole log on its disk. */
+  isDrainedTo(peer: string): boolean {
+    const { newest } = this.writer;
+    const isAnswered = this.context.state.applied.revision >= newest && !this.waiters.awaitsMajority;
+    return isAnswered && this.persistedBy(peer) >= newest;
   }
 
   /** Repairs what was lost with a connection, and lets old deletions be forgotten. `all`: speaks to members that lack nothing, too. */

@@ -2,6 +2,7 @@
 import { compareEpochs, sameEpoch, type Epoch, type Position } from '../log-entry.js';
 import type { ElectionState } from './election-state.js';
 import type { ReplicaContext } from './context.js';
+import { Handover } from './handover.js';
 import type { Message, SyncMessage } from './messages.js';
 import { LeaderTerm, type LeaderTermEvents } from './leader-term.js';
 import { isRevoked } from './revoked-peer.js';
@@ -12,6 +13,7 @@ export class Leader {
   private syncServer: SyncServer | undefined;
   /** When a peer was last asked to join. */
   private readonly invited = new Map<string, number>();
+  private readonly handover: Handover;
 
   constructor(
     private readonly context: ReplicaContext,
@@ -19,6 +21,7 @@ export class Leader {
     /** Asks all living peers for a new epoch. */
     private readonly stand: (component: Component) => void,
   ) {
+    this.handover = new Handover(context, electionState);
     // Else a peer whose answers take longer than the log reaches back is brought over again and again, without an end.
     context.state.neededFrom = () =>
       Math.min(electionState.term?.neededFrom ?? Infinity, this.syncServer?.neededFrom ?? Infinity);
@@ -94,6 +97,7 @@ export class Leader {
         return;
       }
     }
+    if (electionState.term === term) this.handover.consider(term);
   }
 
   /** False when the promise is none for this term. */
@@ -116,6 +120,7 @@ export class Leader {
     if (!term || !sameEpoch(term.epoch, epoch)) return;
     if (this.syncServer?.finished(from, position)) term.joined(from, position);
     else term.onAck(from, position);
+    if (this.electionState.term === term) this.handover.proceed(term);
   }
 
   onNack(from: string, { epoch, promised, state }: Message & { t: 'nack' }): void {

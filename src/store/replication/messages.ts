@@ -16,13 +16,14 @@ export type Message =
   | { readonly t: 'state'; readonly state: PeerState }
   /**
    * Follow me. `component` is the group the candidate leads already, when it does; `removed` the sequencer that the receiver said to
-   * follow, when it was removed from the cluster.
+   * follow, when it was removed from the cluster; `succeeds` the term whose sequencer handed over to the candidate.
    */
   | {
       readonly t: 'prepare';
       readonly epoch: Epoch;
       readonly component: Component | null;
       readonly removed?: string;
+      readonly succeeds?: Epoch;
     }
   | { readonly t: 'promise'; readonly epoch: Epoch; readonly head: Position }
   | {
@@ -32,8 +33,8 @@ export type Message =
       readonly why: 'promised' | 'leader-alive' | 'larger';
       readonly state: PeerState;
     }
-  /** Your log is fuller than mine: be the candidate. */
-  | { readonly t: 'stand'; readonly epoch: Epoch }
+  /** Your log is fuller than mine: be the candidate. `handover`: I ended my term, and you have all of its log. */
+  | { readonly t: 'stand'; readonly epoch: Epoch; readonly handover?: true }
   | { readonly t: 'view'; readonly view: View; readonly commit: Revision }
   /** `frame` continues `previous`; without it the message only asks whether the receiver is there yet. */
   | {

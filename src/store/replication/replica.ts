@@ -121,6 +121,7 @@ export class Replica implements Service, ObjectStore {
       kubernetesOf: (peer) => network.kubernetesOf?.(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
       declinesRoles: (peer) => network.declinesRoles?.(peer) ?? false,
+      rttMs: (peer) => network.rttMs?.(peer),
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
     };
     const electionState = new ElectionState(context, settings.mayFound, {
@@ -422,7 +423,7 @@ export class Replica implements Service, ObjectStore {
         return;
       case 'stand':
         if (this.diskWaits) return;
-        election.onStand(message.epoch);
+        election.onStand(from, message);
         return;
       case 'view':
         following.onView(from, message.view, message.commit);

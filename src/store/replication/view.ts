@@ -74,6 +74,8 @@ export interface PeerState {
   /** Members of its view; 0 without one. */
   readonly size: number;
   readonly head: Position;
+  /** The round trip within which it reaches a majority of its view, in milliseconds; absent when it is not to become the sequencer. */
+  readonly majorityRttMs?: number;
 }
 
 /**

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { probeTcp } from '../../../src/p2p/libp2p/tcp-probe.js';
-import { MachineWatch, type Silenced } from '../../../src/p2p/machine-watch.js';
+import { MachineWatch, PRESUMED_MS, type Silenced } from '../../../src/p2p/machine-watch.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 
 describe('the watch over silent machines', () => {
@@ -51,6 +51,27 @@ describe('the watch over silent machines', () => {
     assert.deepEqual(watch.traceOf('a'), { answers: true, forMs: 500 });
     assert.deepEqual(watch.traceOf('b'), { answers: false, forMs: 100 });
     assert.deepEqual(told, [['a']]);
+  });
+
+  it('waits longer for an answer over a long link', async () => {
+    silenced = [{ name: 'a', addresses: ['a:1'], slackMs: 1_000 }];
+    watch.look();
+    await clock.advance(1_300);
+    assert.equal(watch.traceOf('a')?.answers, true);
+    await clock.advance(200);
+    assert.equal(watch.traceOf('a')?.answers, false);
+  });
+
+  it('presumes a machine up for the time of a restart, unless its probes show that it went away', async () => {
+    answering.add('b:1');
+    silenced = ['a', 'b'].map((name) => ({ name, addresses: name === 'b' ? ['b:1'] : [], presumedUp: true }));
+    watch.look();
+    await clock.advance(500);
+    answering.clear();
+    await clock.advance(PRESUMED_MS - 1_000);
+    assert.deepEqual([watch.traceOf('a')?.answers, watch.traceOf('b')?.answers], [true, false]);
+    await clock.advance(1_000);
+    assert.equal(watch.traceOf('a')?.answers, false);
   });
 
   it('notices within two seconds that a silent machine is gone, and at once that it is back', async () => {
