@@ -2,6 +2,7 @@
 import type { Readable } from 'node:stream';
 import { rfc3339 } from '../base/clock.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
+import type { NetworkReport } from '../api/network-report.js';
 import type { Target } from '../control/apiserver/http/access.js';
 import { connectionOf } from '../control/apiserver/http/exchange.js';
 import { sendBytes, sendJson } from '../control/apiserver/http/response.js';
@@ -17,6 +18,7 @@ import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from '
 import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
+import type { PeerForwarder } from './peer-forwarding.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
 
 const ROOT = '/skein/v1/';
@@ -42,6 +44,9 @@ export interface AdminDeps {
   readonly caPem: string;
   join(body: Uint8Array, witness: boolean): Promise<JoinAnswer>;
   status(): unknown;
+  /** Every node's paths; with `test`, after each has tried them. */
+  network(test: boolean): Promise<NetworkReport>;
+  readonly forwarder: Pick<PeerForwarder, 'forward'>;
   readonly tokens: {
     create(
       ttlSeconds: number,
@@ -194,11 +199,14 @@ function clusterRoutes(deps: AdminDeps): Route[] {
   const listTokens = async () => ({ items: await deps.tokens.list() });
   const removePeer = ({ rest, url }: RouteCall) => deps.removePeer(rest, url.searchParams.get('force') === 'true');
   const status = () => deps.status();
+  const network = ({ url }: RouteCall) => deps.network(url.searchParams.get('test') === 'true');
   const upgradeState = () => deps.upgrades.state();
   const chaosState = () => describeChaos(deps.chaos);
   const chaos = ({ body }: RouteCall) => startChaos(deps.chaos, body);
   return [
     route('GET', 'status', 'none', json(status)),
+    route('GET', 'network', 'none', json(network)),
+    route('GET', 'via/*', 'none', (call) => deps.forwarder.forward(call)),
     route('GET', 'tokens', 'none', json(listTokens)),
     route('POST', 'tokens', { maxBytes: 64 * KIB }, json(createToken, 201)),
     route('DELETE', 'tokens/*', 'none', json(revokeToken)),
@@ -230,6 +238,14 @@ function transferRoutes(deps: AdminDeps): Route[] {
       body: { maxBytes: 256 * GIB, streamed: true },
       deadlineMs: 6 * HOUR,
       serve: json(async ({ upload }) => ({ tags: await deps.importImage(upload) })),
+    },
+    {
+      methods: ['POST'],
+      path: `${ROOT}via/*`,
+      access: 'path',
+      body: { maxBytes: MAX_ARCHIVE_BYTES, streamed: true },
+      deadlineMs: HOUR,
+      serve: (call) => deps.forwarder.forward(call),
     },
     {
       methods: ['POST'],

@@ -21,10 +21,8 @@ export const ARCHIVE_PATH = '/skein/archives/';
 const archivePath = (hash: string) => join(HOME, 'archives', `${hash}.tar.gz`);
 
 export interface UpgradesDeps {
-  /** This peer's certificate, for asking others. */
-  readonly tls: () => RequestOptions;
-  /** `host:port` of a peer's node server. */
-  readonly serverOf: (name: string) => string | undefined;
+  /** How to ask a peer's kubelet. */
+  readonly serverOf: (name: string) => RequestOptions | undefined;
   readonly command?: Command;
 }
 
@@ -99,8 +97,7 @@ export class Upgrades {
     const server = this.deps.serverOf(peer);
     if (server === undefined) throw badRequest(`there is no peer ${peer} to fetch the archive from`);
     return new Promise((resolve, reject) => {
-      const url = `https://${server}${ARCHIVE_PATH}${hash}`;
-      const request = httpsRequest(url, { ...this.deps.tls(), timeout: IDLE_MS }, (response) => {
+      const request = httpsRequest({ ...server, path: ARCHIVE_PATH + hash, timeout: IDLE_MS }, (response) => {
         if (response.statusCode === 200) return resolve(response);
         response.resume();
         reject(badRequest(`the peer ${peer} does not have the archive any more`));

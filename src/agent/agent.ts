@@ -36,12 +36,13 @@ import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, kubernetesIp, type Enrolment, type MachineNames } from './identity.js';
 import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
-import { createMesh, type Mesh } from './mesh.js';
+import { createMesh, type Mesh, type MeshView } from './mesh.js';
 import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { raisePriority } from '../host/priority.js';
 import { preflight } from '../installation/preflight.js';
+import { createSites } from './sites.js';
 import { createStore } from './store.js';
 import { StoreConditions } from '../cluster/store-damage.js';
 import { storeKeyFor } from '../security/identity/store-key.js';
@@ -170,11 +171,13 @@ async function assemble(
   // Loaded on demand: the policy's schema costs memory.
   const audit =
     config.auditPolicyFile === undefined ? undefined : (await import('./audit.js')).createAudit(base, config);
-  const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, store, registry, audit);
+  const sites = createSites(base, { mesh, objects: replica, certificates, address }, config, listenHost);
+  const { addresses } = sites;
+  const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, sites, store, registry, audit);
   const { nodeName, peerId } = identity;
   const apiDeps = { ...base, client: api.client };
   const containment = createContainment(
-    { ...apiDeps, membership: mesh.membership, ca: enrolment.ca, renewals: certificates, watchdog },
+    { ...apiDeps, membership: mesh.membership, ca: enrolment.ca, renewals: certificates, watchdog, addresses },
     config,
   );
   const supervised = { ...base, supervisor: containment.supervisor };
@@ -190,11 +193,15 @@ async function assemble(
     serviceCidr: identity.serviceCidr,
     ipv6,
     certificates,
+    sites,
     peerServers: () =>
       mesh.membership
         .members()
-        .filter(({ liveness, id }) => liveness !== 'dead' && id !== mesh.transport.self.id)
-        .map(({ attributes }) => `${String(attributes['address'])}:${String(attributes['kubeletPort'])}`),
+        .filter(({ liveness, id, witness }) => liveness !== 'dead' && id !== mesh.transport.self.id && !witness)
+        .map(({ name, attributes }) => ({
+          name,
+          server: `${String(attributes['address'])}:${String(attributes['kubeletPort'])}`,
+        })),
     isCurrent: () => replica.view !== undefined,
     access: api,
   };
@@ -217,7 +224,17 @@ async function assemble(
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
     onFailure(new Error(removedText(config.dataDir))),
   );
-  const control = createControlPlane(supervised, config, { ...enrolment, ipv6 }, mesh, store, api, registry, onFailure);
+  const meshView: MeshView = { ...mesh, podAnswers: (pod) => mesh.podAnswers(addresses.reachablePod(pod)) };
+  const control = createControlPlane(
+    supervised,
+    config,
+    { ...enrolment, ipv6 },
+    meshView,
+    store,
+    api,
+    registry,
+    onFailure,
+  );
   const damage = new StoreConditions({ ...base, client: api.client, replica }, config.dataDir, identity.nodeName);
   const search = new PeerSearch(
     {
@@ -233,6 +250,7 @@ async function assemble(
   const services = [
     kernelEvents,
     address,
+    sites.reports,
     ...mesh.services,
     replica,
     api.release,

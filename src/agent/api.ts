@@ -42,13 +42,16 @@ import { Dashboard, dashboardPeers } from '../admin/dashboard.js';
 import { fencedStore } from '../cluster/fencing.js';
 import { kubernetesIp, type Enrolment } from './identity.js';
 import { createApiEndpoints, createNodeHeartbeats } from '../cluster/liveness.js';
+import { verifiedAs } from '../cluster/network/node-addresses.js';
 import type { PeerRemoval } from '../cluster/peer-removal.js';
 import type { MachineAddress } from '../host/machine-address.js';
 import type { HistoryDeps } from '../admin/history-endpoint.js';
 import type { LogsDeps } from '../admin/logs-endpoint.js';
 import type { Mesh } from './mesh.js';
+import type { Sites } from './sites.js';
 import type { Store } from './store.js';
 import { createAdminApi } from '../admin/routes.js';
+import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { describeStatus } from '../admin/status.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { createTokenStore } from '../admin/tokens.js';
@@ -86,6 +89,7 @@ export function createApi(
   address: Pick<MachineAddress, 'current'>,
   enrolment: Enrolment & { readonly certificates: Certificates },
   mesh: Mesh,
+  sites: Sites,
   { replica, writes }: Store,
   registry: KindRegistry,
   audit: Audit | undefined,
@@ -100,6 +104,7 @@ export function createApi(
       writes,
       clusterSecret: identity.clusterSecret,
       heartbeats: createNodeHeartbeats(mesh.membership, clock),
+      endpointHost: (node, host) => sites.addresses.endpointHost(node, host),
     },
     { clusterDomain: config.clusterDomain },
   );
@@ -111,7 +116,10 @@ export function createApi(
     store: replica,
     reads,
     random,
-    dialer: { request: (options) => httpsRequest({ ...options, agent, ...certificates.tls }) },
+    addresses: sites.addresses,
+    dialer: {
+      request: ({ node, ...options }) => httpsRequest({ ...options, agent, ...certificates.tls, ...verifiedAs(node) }),
+    },
   });
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));
   const resourceMetrics = new ResourceMetrics({ reads, clock, sampler });
@@ -145,6 +153,7 @@ export function createApi(
             address,
             enrolment,
             mesh,
+            sites,
             replica,
             release,
             client,
@@ -205,8 +214,9 @@ function createExtension(
   base: AgentBase,
   config: AgentConfig,
   address: Pick<MachineAddress, 'current'>,
-  { identity, ca, certificates }: Enrolment & { readonly certificates: Certificates },
+  { identity, ca }: Enrolment,
   mesh: Mesh,
+  sites: Sites,
   replica: Replica,
   release: KubernetesRelease,
   client: InProcessClient,
@@ -250,6 +260,7 @@ function createExtension(
     status: () => ({
       ...describeStatus(clusterId, replica, mesh, clock.monotonicMs(), [
         ...storeWarnings(config.dataDir, replica),
+        ...sites.warnings(),
         ...warnings(),
         ...release.warnings(),
       ]),
@@ -291,13 +302,9 @@ function createExtension(
       keys: { caCertPem: ca.certPem, caKeyPem: ca.keyPem, clusterSecret: identity.clusterSecret },
       nowMs: () => clock.nowMs(),
     },
-    upgrades: new Upgrades({
-      tls: () => certificates.tls,
-      serverOf: (name) => {
-        const attributes = membership.members().find((member) => member.name === name)?.attributes;
-        return attributes && `${String(attributes['address'])}:${String(attributes['kubeletPort'])}`;
-      },
-    }),
+    upgrades: new Upgrades({ serverOf: (name) => sites.servers.kubelet(name) }),
+    network: (test) => sites.reports.collect(test),
+    forwarder: new PeerForwarder({ clock, ca, servers: sites.servers }),
     sessions,
     oidc,
     dashboard: new Dashboard({ self: membership.self.name, peers: () => dashboardPeers(membership) }),

@@ -6,6 +6,7 @@ import type { TlsMaterial, TlsRenewals } from '../base/tls.js';
 import type { Client } from '../client/client.js';
 import type { Supervisor } from '../client/supervisor.js';
 import { attributesOf } from '../cluster/liveness.js';
+import type { NodeAddresses } from '../cluster/network/node-addresses.js';
 import type { PeerContacts } from '../cluster/quarantine/peer-notifier.js';
 import { PendingRecords } from '../cluster/quarantine/pending-records.js';
 import { Quarantine } from '../cluster/quarantine/quarantine.js';
@@ -42,6 +43,7 @@ interface ContainmentDeps extends ComponentBase {
   readonly ca: Pick<ClusterCa, 'issueClient' | 'certPem'>;
   readonly renewals: TlsRenewals;
   readonly watchdog: WatchdogLink;
+  readonly addresses: Pick<NodeAddresses, 'serverHost' | 'onChange'>;
 }
 
 export function createContainment(deps: ContainmentDeps, config: AgentConfig): Containment {
@@ -85,14 +87,15 @@ export function failStopClock(clock: Clock, watchdog: Pick<WatchdogLink, 'crash'
 }
 
 /** Keeps the watchdog able to reach the other peers while this thread is stuck. */
-function shareContacts({ membership, ca, renewals, watchdog }: ContainmentDeps, lifeMs: number): Service {
+function shareContacts({ membership, ca, renewals, watchdog, addresses }: ContainmentDeps, lifeMs: number): Service {
   let tls: TlsMaterial | undefined;
   let subscriptions: (() => void)[] = [];
   const share = () => {
     const servers = membership.members().flatMap((member) => {
-      const { address: host, apiPort: port } = attributesOf(member);
+      const { address, apiPort: port } = attributesOf(member);
       const isOther = member.id !== membership.self.id && member.liveness !== 'dead';
-      return isOther && host !== undefined && port !== undefined ? [{ host, port }] : [];
+      if (!isOther || address === undefined || port === undefined) return [];
+      return [{ host: addresses.serverHost(member.name, address), port, servername: member.name }];
     });
     if (tls) watchdog.setContacts({ servers, tls });
   };
@@ -105,7 +108,7 @@ function shareContacts({ membership, ca, renewals, watchdog }: ContainmentDeps, 
     name: 'watchdog-contacts',
     start: async () => {
       await renew();
-      subscriptions = [membership.onChange(share), renewals.onRenewal(() => void renew())];
+      subscriptions = [membership.onChange(share), addresses.onChange(share), renewals.onRenewal(() => void renew())];
     },
     stop: () => {
       for (const unsubscribe of subscriptions) unsubscribe();

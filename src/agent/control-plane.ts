@@ -32,6 +32,7 @@ import {
 import { machinePorts, type MachinePorts } from './machine-ports.js';
 import type { MeshView } from './mesh.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
+import { serviceEndpointOf } from '../cluster/network/path-summary.js';
 import { RoleLeases } from '../cluster/role-leases.js';
 import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
 import type { Store } from './store.js';
@@ -127,7 +128,7 @@ function roleFactories(
       const nodes = new Informer<Node>(environment, NODES);
       const controllers = createControllers(environment, {
         nodeLiveness: createNodeLiveness(membership, watch),
-        apiEndpoints: createApiEndpoints(membership),
+        apiEndpoints: createApiEndpoints(membership, serviceEndpointOf),
         kubernetesIp: kubernetesIp(serviceCidr),
         dnsIp: dnsIp(serviceCidr),
         caPem: identity.caCertPem,

@@ -27,7 +27,7 @@ export interface EvictionParts {
 export interface EvictionSettings {
   readonly config: Pick<AgentConfig, 'dataDir' | 'evictionHard' | 'imageGcHighPercent' | 'imageGcLowPercent'>;
   readonly nodeName: string;
-  /** `host:port` at which other nodes know this one's node server. */
+  /** How other nodes name this one among the holders of an image. */
   readonly server: () => string;
 }
 

@@ -7,6 +7,7 @@ import type { Node } from '../api/types/core-v1.js';
 import { hasIpv6, isFreePort } from '../node/ingress/free-port.js';
 import { haproxyDirectories } from '../node/ingress/haproxy-process.js';
 import { IngressProxy } from '../node/ingress/ingress-proxy.js';
+import type { EndpointHosts } from '../node/proxy/host-endpoints.js';
 import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
 import { machinePorts, type MachinePorts } from './machine-ports.js';
@@ -32,11 +33,12 @@ export interface IngressSettings {
   readonly nodeName: string;
   readonly command: Command;
   readonly nodes: Lister<Node>;
+  readonly hosts: EndpointHosts;
 }
 
 /** Undefined where Ingresses are left to others: by the setting, or since pods have no addresses of their own here. */
 export async function createIngress(deps: NodeDeps, settings: IngressSettings): Promise<IngressProxy | undefined> {
-  const { config, nodeName, command, nodes } = settings;
+  const { config, nodeName, command, nodes, hosts } = settings;
   if (!config.ingress || !runsPods(config)) return undefined;
   if (config.ingressProxyProtocol && !config.ingressTrustedProxies?.length) {
     deps.log.warn('ingressProxyProtocol has no effect without ingressTrustedProxies');
@@ -47,6 +49,7 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
     {
       ...deps,
       command,
+      hosts,
       isFree: isFreePort,
       event: (object, reason, message) => events.event(object, 'Warning', reason, message),
       recordsEvents: () => {

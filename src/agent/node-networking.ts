@@ -89,6 +89,7 @@ export function createNodeNetworking(
       ipv6: settings.ipv6,
       rules: ruleEvents,
       place: address,
+      hosts: settings.sites.addresses,
       heartbeat,
       nodes,
       recorder,

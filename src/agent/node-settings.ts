@@ -5,6 +5,7 @@ import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import type { AgentConfig } from './config.js';
 import { type KubeletAccess } from '../security/authz/kubelet-access.js';
 import type { MachineAddress } from '../host/machine-address.js';
+import type { Sites } from './sites.js';
 
 export interface NodeSettings {
   readonly config: AgentConfig;
@@ -17,8 +18,9 @@ export interface NodeSettings {
   readonly serviceCidr: string;
   readonly ipv6: ClusterIpv6Setting;
   readonly certificates: Pick<Certificates, 'tls' | 'onRenewal'>;
-  /** `host:port` of the other live peers' node servers. */
-  readonly peerServers: () => readonly string[];
+  readonly sites: Pick<Sites, 'addresses' | 'servers' | 'forNode'>;
+  /** The other live nodes, each with the `host:port` that its kubelet announces. */
+  readonly peerServers: () => readonly { readonly name: string; readonly server: string }[];
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
   /** Who a caller of the kubelet is, and what it may. */

@@ -31,20 +31,22 @@ import { createPodManagement } from './pod-management.js';
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
   const { config, nodeName } = settings;
+  const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
   const nodes = new Informer<Node>(deps, NODES);
   // Parts that are created before the node's registration tell it of changes through this.
   const status = new EventEmitter<{ change: [] }>();
   const onStatusChange = () => void status.emit('change');
 
-  const ingress = await createIngress(deps, { config, nodeName, command: launchedCommand, nodes });
+  const ingress = await createIngress(deps, { config, nodeName, command: launchedCommand, nodes, hosts });
   const servedPorts = async () => (await ingress?.ports()) ?? [];
   const networking = createNodeNetworking({ ...deps, nodes, servedPorts, onReady: onStatusChange }, settings);
   const { network, ruleEvents, dns, proxy } = networking;
   const engine = measuredRuntime(createRuntime(deps, config, nodeName, network), deps);
-  const policies = network && createPolicies({ ...deps, ...settings, nodes, network, runtime: engine }, nodeName);
+  const policies =
+    network && createPolicies({ ...deps, ...settings, nodes, network, servers, runtime: engine }, nodeName);
   const runtime = policies ? guarded(engine, policies) : engine;
-  const volumes = createNodeVolumes({ ...deps, nodes, certificates: settings.certificates }, { ...config, nodeName });
+  const volumes = createNodeVolumes({ ...deps, nodes, servers }, { ...config, nodeName });
   const { images, kubelet, registration, eviction } = createPodManagement(
     deps,
     { nodes, runtime, volumes, networking, facts, onStatusChange },

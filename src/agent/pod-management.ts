@@ -38,7 +38,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
   const eviction = createEviction(
     deps,
     { runtime, command: launchedCommand, peers, onChange: parts.onStatusChange },
-    { config, nodeName, server: () => `${address.current}:${config.kubeletPort}` },
+    { config, nodeName, server: () => labelOf({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }) },
   );
   const machine = { ...facts, pressure: eviction.pressure };
   const { images, kubelet, registration } = createKubelet(
@@ -81,13 +81,21 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
 
 const words = (list: string) => list.split(/[\s,]+/).filter((word) => word !== '');
 
-function peerImageClient({ certificates, peerServers }: NodeSettings, platform: string, clock: Clock) {
+/**
+ * Labels are compared to decide who keeps an image. The address comes first because earlier releases compare addresses; the name
+ * tells apart two sites' nodes that have the same one.
+ */
+const labelOf = ({ name, server }: { readonly name: string; readonly server: string }) => `${server}/${name}`;
+
+function peerImageClient({ sites, peerServers }: NodeSettings, platform: string, clock: Clock) {
   return {
     platform,
-    peers: peerServers,
+    peers: () => peerServers().map(labelOf),
     request: (peer: string, path: string) =>
       new Promise<IncomingMessage>((resolve, reject) => {
-        const request = httpsRequest(`https://${peer}${path}`, certificates.tls, resolve);
+        const server = sites.servers.kubelet(peer.slice(peer.lastIndexOf('/') + 1));
+        if (!server) throw new Error('its address is not known');
+        const request = httpsRequest({ ...server, path }, resolve);
         const late = () => request.destroy(new Error('no answer in time'));
         const cancel = clock.timer(IMAGE_REQUEST_TIMEOUT_MS, late);
         request.once('response', cancel).once('error', reject).once('close', cancel);

@@ -6,13 +6,12 @@ import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
 import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import { KernelEvents } from '../node/network/kernel-events.js';
-import { internalIp } from '../node/network/network.js';
 import { announce, announcementHandler, type Post } from '../node/policy/announcements.js';
 import { PolicyEnforcer, type PodName, type PolicyEnforcerDeps } from '../node/policy/enforcer.js';
 import { TABLE_EVENTS } from '../node/policy/nftables.js';
 import { PacketFilter, PacketFilterUnusableError } from '../node/policy/packet-filter.js';
 import type { PodIdentity, Runtime, Sandbox } from '../node/runtime/runtime.js';
-import type { Certificates } from '../security/identity/certificates.js';
+import type { NodeServers } from '../cluster/network/node-servers.js';
 import { nodeReference } from './eviction.js';
 import type { NodeDeps } from './kubelet.js';
 import { isReady } from '../api/readiness.js';
@@ -29,7 +28,7 @@ export interface PolicyParts extends NodeDeps, Pick<PolicyEnforcerDeps, 'isCurre
   readonly nodes: Informer<Node>;
   readonly runtime: Pick<Runtime, 'list'>;
   readonly network: { readonly ready: boolean };
-  readonly certificates: Pick<Certificates, 'tls'>;
+  readonly servers: Pick<NodeServers, 'kubelet'>;
 }
 
 /** Longest wait for the nodes of a new pod's peers. */
@@ -71,18 +70,15 @@ export async function removePolicies(): Promise<void> {
   }
 }
 
-function postTo({ nodes, certificates }: PolicyParts): Post {
+function postTo({ servers }: PolicyParts): Post {
   return (name, path, body) => {
-    const node = nodes.get('', name);
-    const host = node && internalIp(node);
-    const port = node?.status?.daemonEndpoints?.kubeletEndpoint?.Port;
+    const server = servers.kubelet(name);
+    if (!server) return Promise.reject(new Error(`no address is known for node ${name}`));
     return new Promise((resolve, reject) => {
       const signal = AbortSignal.timeout(ANNOUNCEMENT_TIMEOUT_MS);
       const sent = httpsRequest(
         {
-          ...certificates.tls,
-          host,
-          port,
+          ...server,
           path,
           method: 'POST',
           signal,

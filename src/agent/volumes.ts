@@ -27,7 +27,7 @@ import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js'
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
 import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
-import type { Certificates } from '../security/identity/certificates.js';
+import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { NodeDeps } from './kubelet.js';
 
 export interface NodeVolumes {
@@ -42,7 +42,7 @@ export interface NodeVolumes {
 export interface NodeVolumesDeps extends NodeDeps {
   /** All nodes; started by the caller. */
   readonly nodes: Informer<Node>;
-  readonly certificates: Pick<Certificates, 'tls'>;
+  readonly servers: Pick<NodeServers, 'kubelet'>;
 }
 
 export interface NodeVolumesSettings {
@@ -148,14 +148,12 @@ export function createNodeVolumes(
   };
 }
 
-/** Requests to the server of a node, wherever its Node says that it is. */
-function nodeRequest({ nodes, certificates }: NodeVolumesDeps): NodeRequest {
+/** Requests to the kubelet of a node. */
+function nodeRequest({ servers }: NodeVolumesDeps): NodeRequest {
   return (node, method, path, signal) => {
-    const { addresses = [], daemonEndpoints } = nodes.get('', node)?.status ?? {};
-    const host = addresses.find(({ type }) => type === 'InternalIP')?.address;
-    const port = daemonEndpoints?.kubeletEndpoint?.Port;
-    if (!host || !port) throw new Error(`no address is known for node ${node}`);
-    const options = { ...certificates.tls, host, port, method, path, timeout: REQUEST_TIMEOUT_MS };
+    const server = servers.kubelet(node);
+    if (!server) throw new Error(`no address is known for node ${node}`);
+    const options = { ...server, method, path, timeout: REQUEST_TIMEOUT_MS };
     return httpsRequest(signal ? { ...options, signal } : options);
   };
 }

@@ -6,17 +6,20 @@ import type { HttpClient } from '../client/http-client.js';
 import type { ClusterStatus } from './commands/status.js';
 import { connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
+import { connectDirectly } from './peer-client.js';
 
 type Known = Pick<ClusterStatus, 'self' | 'peers'>;
 
-/** Its URL; undefined when the one that was asked stays, or nobody else can be reached. Pure. */
-export function stayingPeer({ self, peers }: Known, leaving: string): string | undefined {
-  if (self.name !== leaving && self.id !== leaving) return undefined;
-  const other = peers.find(
+/** The peers to ask instead; none when the one that was asked stays. Pure. */
+export function stayingPeers({ self, peers }: Known, leaving: string): Known['peers'] {
+  if (self.name !== leaving && self.id !== leaving) return [];
+  return peers.filter(
     ({ id, liveness, witness, address }) => id !== self.id && liveness === 'alive' && !witness && address !== undefined,
   );
-  return other && `https://${other.address}:${other.apiPort}`;
 }
+
+/** So many are tried; those behind a NAT do not answer. */
+const MAX_TRIED = 8;
 
 export async function connectToStaying(
   leaving: string,
@@ -24,6 +27,9 @@ export async function connectToStaying(
   flags: ConnectionFlags,
   context: CliContext,
 ): Promise<HttpClient> {
-  const server = stayingPeer(status, leaving);
-  return (await connect(server === undefined ? flags : { ...flags, server }, context)).client;
+  for (const peer of stayingPeers(status, leaving).slice(0, MAX_TRIED)) {
+    const client = await connectDirectly(peer, flags, context);
+    if (client) return client;
+  }
+  return (await connect(flags, context)).client;
 }

@@ -9,6 +9,7 @@ import { podNetworkAddress } from '../node/network/paths/status.js';
 import { MachineWatch, type TcpProbe, type Silenced } from '../p2p/machine-watch.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
+import type { PathSummary } from './network/path-summary.js';
 
 /** What a peer spreads about itself with its heartbeats. */
 export interface PeerAttributes {
@@ -28,6 +29,8 @@ export interface PeerAttributes {
   readonly behindNat?: boolean;
   /** Silent peers whose machines answer this one. */
   readonly answering?: readonly string[];
+  /** Read it with `summaryOf`. */
+  readonly paths?: PathSummary;
 }
 
 export function attributesOf(member: Member): Partial<PeerAttributes> {
@@ -167,13 +170,18 @@ export function createNodeHeartbeats(membership: MembershipView, clock: Clock): 
   };
 }
 
-export function createApiEndpoints(membership: MembershipView): ApiEndpoints {
+/** `hostOf` may name another address than the announced one, or none. */
+export function createApiEndpoints(
+  membership: MembershipView,
+  hostOf: (member: Member, announced: string) => string | undefined = (_member, announced) => announced,
+): ApiEndpoints {
   const current = (): ApiEndpoint[] =>
     membership
       .members()
       .filter(({ liveness }) => liveness !== 'dead')
       .flatMap((member) => {
-        const { address, apiPort } = attributesOf(member);
+        const { address: announced, apiPort } = attributesOf(member);
+        const address = announced === undefined ? undefined : hostOf(member, announced);
         // Endpoints cannot name loopback addresses: agents that are only reachable there publish none.
         const reachable = address !== undefined && !address.startsWith('127.');
         return reachable && apiPort !== undefined ? [{ ip: address, port: apiPort }] : [];

@@ -6,6 +6,7 @@ import type { ClusterStatus } from '../commands/status.js';
 import { connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
+import { connectToPeer } from '../peer-client.js';
 
 export interface Target {
   readonly name: string;
@@ -30,11 +31,11 @@ export async function findTargets(
   client.close();
   const living = status.peers.filter(({ liveness }) => liveness !== 'dead');
   const targets = await Promise.all(
-    living.map(async ({ name, address, apiPort }): Promise<Target> => {
+    living.map(async (peer): Promise<Target> => {
+      const { name, address, apiPort } = peer;
       if (address === undefined || apiPort === undefined)
         throw new CliError(`the address of peer ${name} is not known`);
-      const server = `https://${address}:${apiPort}`;
-      return { name, client: (await connect({ ...flags, server }, context, options)).client };
+      return { name, client: await connectToPeer(peer, flags, context, options) };
     }),
   );
   const off: string[] = [];

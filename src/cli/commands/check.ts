@@ -5,14 +5,16 @@ import { pingContainerd, pingDocker } from '../../installation/preflight.js';
 import { systemCommand } from '../../host/command.js';
 import { judge, readMachine, type EngineFacts, type Finding } from '../../installation/checks.js';
 import { hasNetwork } from '../../installation/observe.js';
+import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { SilentExit } from '../failure.js';
+import { SilentExit, UsageError } from '../failure.js';
 import { isDockerSnap } from '../../installation/docker-snap.js';
 import { collectInventory } from '../../host/inventory.js';
+import { examineNetwork } from '../network-check.js';
 import { inventoryText } from '../printers/inventory.js';
 
-interface Flags {
-  readonly dataDir?: string;
+interface Flags extends ConnectionFlags {
+  readonly network?: boolean;
   readonly dockerHost?: string;
   readonly runtime?: string;
   readonly witness?: boolean;
@@ -25,8 +27,17 @@ export function configure(command: Command, context: CliContext): void {
     .option('--docker-host <url>', 'Address of the Docker Engine (SKEIN_DOCKER_HOST, DOCKER_HOST)')
     .option('--runtime <name>', 'Container runtime: docker or containerd (default: docker; SKEIN_RUNTIME)')
     .option('--witness', 'Check for a witness, which needs no container runtime (SKEIN_WITNESS)')
+    .option('--network', 'Instead, test pod traffic between all nodes of a running cluster, and print what to open')
+    .option('--kubeconfig <file>', 'With --network: kubeconfig file (default: as for `skein status`)')
+    .option('--context <name>', 'With --network: kubeconfig context to use')
+    .option('-s, --server <url>', 'With --network: API server URL, overriding the kubeconfig')
     .action(async (flags: Flags) => {
-      const [findings, inventory] = await Promise.all([examine(flags, context), collectInventory()]);
+      if (!flags.network && (flags.kubeconfig ?? flags.context ?? flags.server) !== undefined) {
+        throw new UsageError('--kubeconfig, --context and --server need --network');
+      }
+      const [findings, inventory] = flags.network
+        ? [await examineNetwork(flags, context)]
+        : await Promise.all([examine(flags, context), collectInventory()]);
       context.stdout.write(report(findings));
       if (inventory) context.stdout.write(`\n${inventoryText(inventory)}`);
       if (findings.some(({ level }) => level === 'error')) throw new SilentExit(1);

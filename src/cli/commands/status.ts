@@ -4,8 +4,11 @@ import { addConnectionOptions, connect, type ConnectionFlags } from '../connecti
 import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
 import { rangeText, type VersionRange } from '../../base/version-range.js';
+import { ApiError } from '../../api/errors.js';
+import { NETWORK_PATH, type NetworkReport } from '../../api/network-report.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
+import { networkTable } from '../printers/network.js';
 
 /** What `GET /skein/v1/status` answers. */
 export interface ClusterStatus {
@@ -25,6 +28,8 @@ export interface ClusterStatus {
     readonly newest?: number;
     readonly witness?: boolean;
   }[];
+  /** Added here from `GET /skein/v1/network`. */
+  readonly network?: NetworkReport;
   /** The format in which the cluster writes. */
   readonly level?: number;
   /** The release that is served, and the peers that keep it from being newer. */
@@ -58,21 +63,28 @@ type Flags = ConnectionFlags & { readonly output?: 'json' };
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
-    .description('Show peers, role holders, the revision and warnings, as one peer sees them.')
+    .description('Show peers, role holders, the paths between nodes, the revision and warnings, as one peer sees them.')
     .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (flags: Flags) => {
       const { client } = await connect(flags, context);
-      const status = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
+      const own = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
+      // An older release has no such report, and a user may be allowed the status alone.
+      const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch((error: unknown) => {
+        if (!(error instanceof ApiError)) throw error;
+      });
+      const status = network ? { ...own, network } : own;
       context.stdout.write(flags.output === 'json' ? jsonText(status) : statusText(status));
     });
 }
 
-/** Three blocks: the cluster, its peers, its roles; then what to worry about. */
+/** The cluster, its peers, its roles and its paths; then what to worry about. */
 export function statusText(status: ClusterStatus): string {
   const names = new Map(status.peers.map(({ id, name }) => [id, name]));
   const nameOf = (id: string | null | undefined) => (id ? (names.get(id) ?? id) : '<none>');
   const blocks = [columns(summaryRows(status, nameOf)), columns(peerRows(status, nameOf))];
   if (status.view) blocks.push(columns(roleRows(status.view, nameOf)));
+  const paths = status.network && networkTable(status.network, status.self.name);
+  if (paths) blocks.push(paths);
   if (status.warnings.length > 0) blocks.push(status.warnings.map((text) => `Warning: ${text}\n`).join(''));
   return blocks.join('\n');
 }

@@ -12,6 +12,7 @@ import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
+import { connectToPeer } from '../peer-client.js';
 import { progress } from '../service.js';
 
 const PATH = '/skein/v1/upgrade';
@@ -75,10 +76,10 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   }
   const peers = orderOf(status);
   const clients = new Map<string, HttpClient>();
-  for (const { name, address, apiPort } of peers) {
-    const connected = await connect({ ...flags, server: `https://${address}:${apiPort}` }, context);
-    clients.set(name, connected.client);
-    await checkPeer(name, connected.client);
+  await Promise.all(peers.map(async (peer) => clients.set(peer.name, await connectToPeer(peer, flags, context))));
+  for (const { name } of peers) {
+    const peer = clients.get(name);
+    if (peer) await checkPeer(name, peer);
   }
   /** Archive to the peer that has it. */
   const sources = new Map<string, string>();

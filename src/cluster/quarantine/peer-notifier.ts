@@ -10,7 +10,7 @@ import { RECORD_NAMESPACE, toConfigMap, type QuarantineRecord } from './record.j
 
 /** What the agent thread tells the watchdog in advance. */
 export interface PeerContacts {
-  readonly servers: readonly { readonly host: string; readonly port: number }[];
+  readonly servers: readonly { readonly host: string; readonly port: number; readonly servername?: string }[];
   /** Of a client that may write the records. */
   readonly tls: TlsMaterial;
 }

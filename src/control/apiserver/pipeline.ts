@@ -34,6 +34,7 @@ import { createKindFollower } from './customresources/kind-follower.js';
 import { WebhookConversions } from './customresources/webhook-conversions.js';
 import { DEFAULT_FAIRNESS, Fairness } from './fairness/fairness.js';
 import type { ApiServerDeps } from './http/server.js';
+import type { ResolverDeps } from './proxy/service-resolver.js';
 import type { NodeHeartbeats } from './reads/node-leases.js';
 import { ObjectReads } from './reads/object-reads.js';
 import { createPolicyPlugins, createWebhooks } from './webhooks/index.js';
@@ -97,6 +98,7 @@ export interface ApiPipelineDeps {
   /** What keys of service account tokens and of the front proxy are derived from; the same on every peer. */
   readonly clusterSecret: Uint8Array;
   readonly heartbeats?: NodeHeartbeats;
+  readonly endpointHost?: ResolverDeps['endpointHost'];
 }
 
 export interface ApiPipelineOptions {
@@ -153,6 +155,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     registry,
     store,
     admission: writes.rehearsal,
+    endpointHost: deps.endpointHost,
     authorizer,
     converted: (remote, objects) => reads.converted(remote, objects),
   });
@@ -165,6 +168,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     metrics,
     registry,
     objects: store,
+    endpointHost: deps.endpointHost,
     frontProxy,
     fresh: () => reads.fresh(undefined),
   });

@@ -16,9 +16,11 @@ import type { HaproxyDirectories } from './haproxy-process.js';
 import { Haproxy } from './haproxy.js';
 import type { ListenPort, Problem } from './routes.js';
 import type { ProxySettings } from './settings.js';
+import type { EndpointHosts } from '../proxy/host-endpoints.js';
 import { RoutingSources } from './sources.js';
 
 export interface IngressProxyDeps {
+  readonly hosts?: EndpointHosts;
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;

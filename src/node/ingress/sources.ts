@@ -44,6 +44,7 @@ import { gatewayRoutes } from './from-gateways.js';
 import { routesOf } from './from-ingresses.js';
 import { isolateNamespaces } from './host-ownership.js';
 import { applyNamespaceLimits } from './namespace-limits.js';
+import { reachableSlices, type EndpointHosts } from '../proxy/host-endpoints.js';
 import type { RoutingTable, Target } from './routes.js';
 import type { Endpoint } from './slots.js';
 
@@ -51,6 +52,7 @@ interface SourcesDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly hosts?: EndpointHosts;
 }
 
 export interface SourcesOptions extends ForwardAuthPolicy {
@@ -94,6 +96,7 @@ const cachesOf = (deps: SourcesDeps) => ({
 export class RoutingSources implements Running {
   readonly name = 'ingress/sources';
   private readonly caches: Caches;
+  private ignoreHosts: (() => void) | undefined;
 
   constructor(
     private readonly deps: SourcesDeps,
@@ -118,6 +121,7 @@ export class RoutingSources implements Running {
       const tell = asking.has(informer) ? ask : serve;
       informer.addHandler({ onUpsert: tell, onDelete: tell });
     }
+    this.ignoreHosts = this.deps.hosts?.onChange(serve);
   }
 
   /** Resolves when the caches are filled. */
@@ -136,6 +140,7 @@ export class RoutingSources implements Running {
   }
 
   async stop(): Promise<void> {
+    this.ignoreHosts?.();
     await Promise.all(this.all.map((informer) => informer.stop()));
   }
 
@@ -161,7 +166,7 @@ export class RoutingSources implements Running {
     const service = this.serviceOf(key);
     const found = service?.spec?.ports?.find((one) => one.port === port || one.name === port);
     if (!found || service?.spec?.type === 'ExternalName') return [];
-    const slices = this.caches.slices.byIndex(BY_SERVICE, key);
+    const slices = reachableSlices(this.caches.slices, this.deps.hosts).byIndex(BY_SERVICE, key);
     return usableEndpoints(found, slices, this.options.nodeName).flatMap((one) => endpointAt(one.ip, one.port) ?? []);
   }
 

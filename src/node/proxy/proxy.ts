@@ -23,6 +23,7 @@ import { portName, type Reservations } from './claims.js';
 import { HealthServers } from './health-servers.js';
 import { IptablesProxier } from './iptables-proxier.js';
 import type { HealthCheck, Owner, MappedAddress } from './model.js';
+import { reachableSlices, type EndpointHosts } from './host-endpoints.js';
 import { ProgrammingLatency } from './programming-latency.js';
 import type { Proxier } from './proxier.js';
 import type { DnsHeartbeat } from './dns-heartbeat.js';
@@ -44,6 +45,7 @@ export interface ProxyDeps extends ProblemReporterDeps {
   readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'>;
   /** All nodes; started and stopped by the caller. Without them no port is reserved at their addresses. */
   readonly nodes?: Informer<Node>;
+  readonly hosts?: EndpointHosts;
   /** TCP ports at which this node serves Ingresses and Gateways now. */
   readonly ingressPorts?: () => Promise<Iterable<number>>;
 }
@@ -181,7 +183,7 @@ class NodeProxy implements Proxy {
       },
     });
     this.pods = new Informer(deps, PODS, { fieldSelector: `spec.nodeName=${options.nodeName}` });
-    const sources = { services: this.services, slices: this.slices, pods: this.pods };
+    const sources = { services: this.services, slices: reachableSlices(this.slices, deps.hosts), pods: this.pods };
     this.tracker = new StateTracker(sources, options.nodeName, 'IPv4', deps.place);
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
     this.controller = new Controller(deps, {
@@ -233,8 +235,8 @@ class NodeProxy implements Proxy {
       this.tracker.markAll();
       wake();
     };
-    const { ipv6, rules, place } = this.deps;
-    const ignore = [ipv6?.onChange(wake), rules?.onChange(rewrite), place?.onChange(moved)];
+    const { ipv6, rules, place, hosts } = this.deps;
+    const ignore = [ipv6?.onChange(wake), rules?.onChange(rewrite), place?.onChange(moved), hosts?.onChange(moved)];
     this.ignoreEvents = () => ignore.forEach((stop) => stop?.());
     wake();
     for (const informer of [this.services, this.slices, this.pods]) await informer.start();

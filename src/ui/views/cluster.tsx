@@ -6,6 +6,7 @@ import type { ClusterState, Peer } from '../model/cluster-state.js';
 import { durationText } from '../model/time.js';
 import { Failure } from '../parts/failure.js';
 import { Flight } from '../parts/flight.js';
+import { Paths } from '../parts/paths.js';
 import { Age, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { hrefTo } from '../router.js';
@@ -56,6 +57,7 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
         hrefOf={({ name }) => hrefTo('nodes', name)}
         empty=""
       />
+      <Paths />
       <h2 class="section">What happened</h2>
       {happenings.value.length === 0 ? (
         <p class="quiet">Nothing since this page was opened. Kill an agent and look.</p>

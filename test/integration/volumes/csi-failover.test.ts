@@ -81,13 +81,9 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
       cutOff === nodeName ? Promise.reject(new Error('no majority')) : write(),
     );
     const agent = harness(1, client, h.clock);
-    const certificates = {
-      get tls() {
-        return assert.fail('nothing goes from node to node');
-      },
-    };
+    const servers = { kubelet: () => assert.fail('nothing goes from node to node') };
     const { claims, services } = createNodeVolumes(
-      { ...agent, nodes: agent.informers.of(NODES), certificates },
+      { ...agent, nodes: agent.informers.of(NODES), servers },
       { nodeName, dataDir, kubeletDir, volumeGigabytes: 0 },
     );
     cleanUps.push(

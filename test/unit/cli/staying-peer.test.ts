@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
-import { stayingPeer } from '../../../src/cli/staying-peer.js';
+import { stayingPeers } from '../../../src/cli/staying-peer.js';
+
+const stayingPeer = (...args: Parameters<typeof stayingPeers>) => stayingPeers(...args)[0]?.address;
 
 describe('striking off a peer', () => {
   const self = { id: '1', name: 'a' };
@@ -14,8 +16,8 @@ describe('striking off a peer', () => {
   const peers = [peer('1'), peer('2', { liveness: 'dead' }), peer('3', { witness: true }), peer('4')];
 
   it('asks one that stays, when the one at hand is to go', () => {
-    assert.equal(stayingPeer({ self, peers }, 'a'), 'https://10.0.0.4:6443');
-    assert.equal(stayingPeer({ self, peers }, '1'), 'https://10.0.0.4:6443');
+    assert.equal(stayingPeer({ self, peers }, 'a'), '10.0.0.4');
+    assert.equal(stayingPeer({ self, peers }, '1'), '10.0.0.4');
   });
 
   it('asks the one at hand otherwise', () => {

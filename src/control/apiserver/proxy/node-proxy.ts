@@ -34,7 +34,7 @@ import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {
-  request(options: DialOptions): ClientRequest;
+  request(options: DialOptions & { readonly node: string }): ClientRequest;
 }
 
 export interface NodeProxyDeps {
@@ -42,6 +42,11 @@ export interface NodeProxyDeps {
   readonly reads: ObjectReads;
   readonly random: Random;
   readonly dialer: NodeDialer;
+  /** Where nodes of other sites are reached; without it, every node at its InternalIP. */
+  readonly addresses?: {
+    serverHost(node: string, internalIp: string): string;
+    endpointHost(node: string, address: string): string;
+  };
 }
 
 interface Destination {
@@ -212,13 +217,28 @@ export class NodeProxy {
   }
 
   private kubelet(nodeName: string, path: string): Destination {
+    const { address, port } = this.announced(nodeName);
+    const host = this.deps.addresses?.serverHost(nodeName, address) ?? address;
+    return {
+      host,
+      port,
+      path,
+      open: (options) => dialWithin(this.deps.dialer.request({ ...options, node: nodeName })),
+    };
+  }
+
+  private readonly endpointHost = (node: string, address: string): string =>
+    this.deps.addresses?.endpointHost(node, address) ?? address;
+
+  /** A node's InternalIP, and the port of its kubelet. */
+  private announced(nodeName: string): { readonly address: string; readonly port: number } {
     const node = this.deps.store.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as
       Node | undefined;
     if (!node) throw notFound(NODES, nodeName);
     const address = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     if (!address) throw new ApiError(500, 'InternalError', `no preferred addresses found; known addresses: []`);
     const port = node.status?.daemonEndpoints?.kubeletEndpoint?.Port ?? KUBELET_PORT;
-    return { host: address, port, path, open: (options) => dialWithin(this.deps.dialer.request(options)) };
+    return { address, port };
   }
 
   /** The kubelet, or what else listens on the node. */
@@ -228,13 +248,15 @@ export class NodeProxy {
     if (asked.port === '' || asked.port === String(kubelet.port)) return kubelet;
     const port = Number(asked.port);
     if (!isPort(port)) throw badRequest(`invalid node request ${JSON.stringify(path.name)}`);
-    return webDestination({ host: kubelet.host, port }, asked, path, url);
+    const host = this.endpointHost(asked.name, this.announced(asked.name).address);
+    return webDestination({ host, port }, asked, path, url);
   }
 
   private podProxy(path: ResourcePath, url: URL): Destination {
     const asked = proxiedName(path.name, 'pod');
     const pod = this.deps.reads.present(PODS, path.namespace, asked.name) as Pod;
-    return webDestination(podTarget(pod, asked), asked, path, url);
+    const { host, port } = podTarget(pod, asked);
+    return webDestination({ host: this.endpointHost(pod.spec?.nodeName ?? '', host), port }, asked, path, url);
   }
 
   private serviceProxy(path: ResourcePath, url: URL): Destination {
@@ -242,7 +264,12 @@ export class NodeProxy {
     const service = this.deps.reads.present(SERVICES, path.namespace, asked.name) as Service;
     const { store, random } = this.deps;
     const objects = { get: store.get.bind(store), list: store.list.bind(store) } as ResolverDeps['objects'];
-    return webDestination(serviceTarget({ objects, random }, service, asked), asked, path, url);
+    return webDestination(
+      serviceTarget({ objects, random, endpointHost: this.endpointHost }, service, asked),
+      asked,
+      path,
+      url,
+    );
   }
 }
 

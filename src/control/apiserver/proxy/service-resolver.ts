@@ -16,6 +16,8 @@ export interface ResolverDeps {
     get(key: { group: string; resource: string; namespace: string; name: string }): KubeObject | undefined;
     list(group: string, resource: string, namespace?: string): readonly KubeObject[];
   };
+  /** Where this machine reaches that address of that node; it differs for host-network pods of another site. */
+  readonly endpointHost?: ((node: string, address: string) => string) | undefined;
 }
 
 /** Why there is no address. */
@@ -27,20 +29,20 @@ const SERVICE_LABEL = 'kubernetes.io/service-name';
 
 /** Throws {@link UnresolvedService}. */
 export function resolveService(
-  { objects, random }: ResolverDeps,
+  deps: ResolverDeps,
   { namespace, name, port }: ServiceTarget,
 ): { host: string; port: number } {
-  const service = objects.get({ group: '', resource: 'services', namespace, name }) as Service | undefined;
+  const service = deps.objects.get({ group: '', resource: 'services', namespace, name }) as Service | undefined;
   if (!service?.spec) throw new UnresolvedService(`service "${name}" not found`);
   if (service.spec.type === 'ExternalName') return { host: service.spec.externalName ?? '', port };
   const wanted = service.spec.ports?.find((candidate) => candidate.port === port);
   if (wanted === undefined) throw new UnresolvedService(`no service port ${port} found for service "${name}"`);
-  return readyEndpoint({ objects, random }, { namespace, name, portName: wanted.name ?? '' });
+  return readyEndpoint(deps, { namespace, name, portName: wanted.name ?? '' });
 }
 
 /** Any of the ready endpoints of a Service's port. Throws {@link UnresolvedService} when there is none. */
 export function readyEndpoint(
-  { objects, random }: ResolverDeps,
+  { objects, random, endpointHost }: ResolverDeps,
   { namespace, name, portName }: { readonly namespace: string; readonly name: string; readonly portName: string },
 ): { host: string; port: number } {
   const found: { host: string; port: number }[] = [];
@@ -49,9 +51,9 @@ export function readyEndpoint(
     const slice = object as unknown as EndpointSlice;
     const target = slice.ports?.find((candidate) => (candidate.name ?? '') === portName)?.port;
     if (target === undefined) continue;
-    for (const { addresses, conditions } of slice.endpoints ?? []) {
+    for (const { addresses, conditions, nodeName = '' } of slice.endpoints ?? []) {
       if (conditions?.ready === false) continue;
-      for (const host of addresses) found.push({ host, port: target });
+      for (const host of addresses) found.push({ host: endpointHost?.(nodeName, host) ?? host, port: target });
     }
   }
   const chosen = found[found.length > 1 ? random.int(found.length) : 0];

@@ -18,10 +18,11 @@ import { createRehearsal } from './rehearsal.js';
 import { WebhookClient } from './webhook-client.js';
 import { equivalentsIn, inVersion, sentKind, subresourceView } from '../equivalents.js';
 import { requirementsOf } from '../http/access.js';
+import type { ResolverDeps } from '../proxy/service-resolver.js';
 import type { AdmissionSubject, WebhookWarnings } from './review.js';
 import { WebhookStage } from './webhook-stage.js';
 
-export interface WebhookDeps {
+export interface WebhookDeps extends Pick<ResolverDeps, 'endpointHost'> {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;

@@ -12,10 +12,13 @@
  * All of them are of the Service's own families, the first first, from pools one of each. Where no pool has any of its families it lives on
  * the nodes; where one is missing it gets the other, unless its policy requires both.
  *
- * The node that answers for an address stays the same while it is ready and has a ready endpoint.
+ * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the address's link; if no
+ * endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
+import type { IpNetwork } from '../../../base/ip-address.js';
 import { keyOf } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
+import { nodesOnLink } from './links.js';
 import { canonical, familyOf, firstFree, hasFamily, poolOf, type Family, type Pool } from './pools.js';
 
 /** The class of Services that ask for this controller by name; others with a class are not ours. */
@@ -28,6 +31,9 @@ export interface NodeState {
   readonly addresses: readonly string[];
   /** Ready, and not excluded from load balancers. */
   readonly usable: boolean;
+  readonly zone?: string;
+  /** Only in a cluster that spans several links. `created` is the Node's time of creation. */
+  readonly link?: { readonly name: string; readonly networks: readonly IpNetwork[]; readonly created: string };
 }
 
 export interface Situation {
@@ -228,8 +234,9 @@ class Taken {
 
 function chooseHolders(
   assignments: ReadonlyMap<string, Assignment>,
-  { nodes, endpoints, pools, holders }: Situation,
+  { nodes, endpoints, pools, holders, services: all }: Situation,
 ): Map<string, string> {
+  const local = new Set(all.filter(({ spec }) => spec?.externalTrafficPolicy === 'Local').map(keyOf));
   const services = new Map<string, string[]>();
   for (const [key, { ips }] of assignments) {
     for (const ip of ips) if (poolOf(pools, ip)) services.set(ip, [...(services.get(ip) ?? []), key]);
@@ -238,7 +245,10 @@ function chooseHolders(
   for (const [ip, keys] of services) {
     // Of a shared address a node with endpoints of one will do: the policy Cluster brings the rest there.
     const ready = keys.map((key) => endpoints.get(`${key} ${familyOf(ip)}`) ?? endpoints.get(key));
-    const able = nodes.filter(({ usable, name }) => usable && ready.some((names) => names?.has(name)));
+    const serves = ({ usable, name }: NodeState) => usable && ready.some((names) => names?.has(name));
+    const onLink = nodesOnLink(ip, poolOf(pools, ip), nodes).filter(({ usable }) => usable);
+    const forwards = !onLink.some(serves) && nodes.some(serves) && !keys.some((key) => local.has(key));
+    const able = forwards ? onLink : onLink.filter(serves);
     const before = holders.get(ip);
     const holder = able.find(({ name }) => name === before)?.name ?? best(ip, able)?.name;
     if (holder !== undefined) chosen.set(ip, holder);

@@ -1,6 +1,6 @@
 /**
  * Address pools: ranges by name in the ConfigMap `kube-system/skein-address-pools`, one key a pool:
- * `default: 192.168.1.240-192.168.1.250, 10.0.8.0/28, 2001:db8::/112`.
+ * `default: 192.168.1.240-192.168.1.250, 10.0.8.0/28, 2001:db8::/112`. The entry `zone=NAME` keeps a pool's addresses on the nodes of that zone.
  */
 import { formatIp, parseCidr, parseIp } from '../../../base/ipv4.js';
 import { formatIp6, parseCidr6, parseIp6 } from '../../../base/ipv6.js';
@@ -23,6 +23,7 @@ interface Range {
 export interface Pool {
   readonly name: string;
   readonly ranges: readonly Range[];
+  readonly zone?: string;
 }
 
 export interface Pools {
@@ -31,20 +32,24 @@ export interface Pools {
   readonly problems: readonly string[];
 }
 
+const ZONE = 'zone=';
+
 /** `default` first, the others by name. What is wrong is left out and named. */
 export function readPools(map: ConfigMap | undefined): Pools {
   const problems: string[] = [];
-  const pools = Object.entries(map?.data ?? {}).map(([name, text]) => ({
-    name,
-    ranges: text
-      .split(/[\s,]+/)
-      .filter((part) => part !== '')
+  const pools = Object.entries(map?.data ?? {}).map(([name, text]): Pool => {
+    const parts = text.split(/[\s,]+/).filter((part) => part !== '');
+    const [zone, ...moreZones] = parts.filter((part) => part.startsWith(ZONE)).map((part) => part.slice(ZONE.length));
+    if (moreZones.length > 0) problems.push(`pool ${name}: only the first zone is used`);
+    const ranges = parts
+      .filter((part) => !part.startsWith(ZONE))
       .flatMap((part) => {
         const range = part.includes('/') ? networkOf(part) : rangeOf(part);
         if (!range) problems.push(`pool ${name}: "${part}" is neither FIRST-LAST nor a network`);
         return range ? [range] : [];
-      }),
-  }));
+      });
+    return { name, ranges, ...(zone === undefined ? {} : { zone }) };
+  });
   const rank = ({ name }: Pool) => (name === 'default' ? '' : name);
   return { pools: pools.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1)), problems };
 }

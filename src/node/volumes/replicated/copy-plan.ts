@@ -1,5 +1,6 @@
 /** Which machines get copies of a volume. Pure. */
 import type { Node } from '../../../api/types/core-v1.js';
+import { zoneOf } from '../../../api/node-links.js';
 import { isReady, readyCondition } from '../../../api/readiness.js';
 
 export interface CopyPlan {
@@ -53,7 +54,18 @@ export function planCopies(
     .map(({ metadata: { name = '' } }) => name)
     .filter((name) => name !== self && !homes.includes(name))
     .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || (a < b ? -1 : 1));
-  return { targets: [...living, ...free.slice(0, Math.max(0, copies - kept.length))], kept, givenUp, copies };
+  const zoneOfName = (name: string) => {
+    const node = byName.get(name);
+    return node && zoneOf(node);
+  };
+  const chosen: string[] = [];
+  while (chosen.length < copies - kept.length && free.length > 0) {
+    // A copy in another zone outlives the loss of a site. A machine that refused the last copy gains nothing by that.
+    const covered = new Set([self, ...kept, ...chosen].map(zoneOfName));
+    const at = free.findIndex((name) => !refusals.all.includes(name) && !covered.has(zoneOfName(name)));
+    chosen.push(...free.splice(Math.max(at, 0), 1));
+  }
+  return { targets: [...living, ...chosen], kept, givenUp, copies };
 }
 
 /** Who has a copy afterwards. One that was given up is better than nothing until another has arrived. */

@@ -5,6 +5,7 @@ import { CONFIGMAPS, ENDPOINTSLICES, EVENTS, NODES, SERVICES } from '../../../..
 import type { ConfigMap, Event, Node, Service } from '../../../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../../../src/api/types/discovery-v1.js';
 import type { Gateway, GatewayClass } from '../../../../../src/api/types/gateway-v1.js';
+import { requireNetwork } from '../../../../../src/base/ip-address.js';
 import { loadBalancerController } from '../../../../../src/control/controllers/loadbalancer/controller.js';
 import { planAddresses, type Situation } from '../../../../../src/control/controllers/loadbalancer/plan.js';
 import { readPools } from '../../../../../src/control/controllers/loadbalancer/pools.js';
@@ -38,6 +39,41 @@ const plan = (services: Service[], more: Partial<Situation> = {}) => {
   const of = (name: string) => assignments.get(`ns/${name}`);
   return { ips: (name: string) => of(name)?.ips, problem: (name: string) => of(name)?.problem, holders };
 };
+
+describe('a pool address in a cluster across sites', () => {
+  const node = (name: string, link: string, network: string, usable = true) => ({
+    name,
+    address: '',
+    addresses: [],
+    usable,
+    zone: link,
+    link: { name: link, networks: [requireNetwork(network)], created: name },
+  });
+  const HOME = '192.168.1.0/24';
+  const SITES = [node('a', 'cloud', '198.51.100.0/24'), node('b', 'home1', HOME), node('c', 'home2', HOME)];
+  const holder = (pool: string, podsOn: string, web = service('web'), nodes = SITES) => {
+    const endpoints = new Map([['ns/web', new Set(podsOn)]]);
+    return [...plan([web], { nodes, endpoints, pools: pools({ default: pool }) }).holders.values()][0];
+  };
+
+  it('is held on its link, also when the pods are elsewhere', () => {
+    assert.equal(holder('198.51.100.9', 'bc'), 'a');
+    assert.equal(holder('192.168.1.240', 'ac'), 'b');
+    assert.equal(holder('192.168.1.240', ''), undefined);
+    assert.equal(holder('192.168.1.240', 'ac', service('web', 80, { externalTrafficPolicy: 'Local' })), undefined);
+  });
+
+  it("is held in the pool's zone where two links have the same network", () => {
+    assert.equal(holder('192.168.1.240, zone=home2', 'abc'), 'c');
+  });
+
+  it('does not move to the other home when its own is down', () => {
+    assert.equal(
+      holder('192.168.1.240', 'c', undefined, [node('b', 'home1', HOME, false), node('c', 'home2', HOME)]),
+      undefined,
+    );
+  });
+});
 
 describe('addresses of load balancers', () => {
   it('are those of the ready nodes where there are no pools', () => {

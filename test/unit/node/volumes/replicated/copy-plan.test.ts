@@ -27,6 +27,16 @@ describe('where copies of a volume go', () => {
     assert.deepEqual(plan(['a'], [node('a')]).targets, []);
   });
 
+  it('is another zone where there is one, unless its machine refuses copies', () => {
+    const inZone = (name: string, zone: string): Node => ({
+      ...node(name),
+      metadata: { name, labels: { 'topology.kubernetes.io/zone': zone } },
+    });
+    const nodes = [inZone('a', 'here'), inZone('b', 'here'), inZone('c', 'there')];
+    assert.deepEqual(plan(['a'], nodes).targets, ['c']);
+    assert.deepEqual(plan(['a'], nodes, { all: ['c'], lasting: [] }).targets, ['b']);
+  });
+
   it('is a machine that the class allows', () => {
     const isAllowed = ({ metadata }: Node) => metadata.name !== 'b';
     const wanted = { homes: ['a'], self: 'a', copies: 2, refusals: { all: [], lasting: [] }, isAllowed };

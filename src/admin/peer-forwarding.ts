@@ -1,0 +1,78 @@
+/**
+ * Passes the requests of `skein upgrade` and `skein chaos` on to a peer that the command cannot reach itself, as one behind a NAT.
+ * `/skein/v1/via/NAME/skein/v1/upgrade` is `/skein/v1/upgrade` of that peer.
+ *
+ * The caller is authorized here, for the whole path. The other peer sees an administrator's certificate, so only these paths pass.
+ */
+import { request as httpsRequest } from 'node:https';
+import type { Clock } from '../base/clock.js';
+import { dialWithin } from '../base/dial-timeout.js';
+import { errorText } from '../base/log.js';
+import { ApiError, notFoundPath } from '../api/errors.js';
+import type { NodeServers } from '../cluster/network/node-servers.js';
+import type { RouteCall } from '../control/apiserver/http/routes.js';
+import { sendBytes } from '../control/apiserver/http/response.js';
+import { ADMIN, type CertificatePem, type ClusterCa } from '../security/ca/authority.js';
+
+const FORWARDED = ['skein/v1/status', 'skein/v1/upgrade', 'skein/v1/chaos'];
+const USER = 'system:skein:forwarder';
+const CERTIFICATE_LIFE_MS = 24 * 3_600_000;
+const MAX_ANSWER_BYTES = 16 * 2 ** 20;
+
+export interface PeerForwarderDeps {
+  readonly clock: Clock;
+  readonly servers: Pick<NodeServers, 'api'>;
+  readonly ca: Pick<ClusterCa, 'issueClient'>;
+}
+
+interface Answer {
+  readonly status: number;
+  readonly body: Buffer;
+}
+
+export class PeerForwarder {
+  private issued: (CertificatePem & { readonly atMs: number }) | undefined;
+
+  constructor(private readonly deps: PeerForwarderDeps) {}
+
+  async forward(call: RouteCall): Promise<void> {
+    const [name = '', ...segments] = call.rest.split('/');
+    const path = segments.join('/');
+    if (!FORWARDED.includes(path)) throw notFoundPath();
+    const { status, body } = await this.exchange(name, `/${path}${call.url.search}`, call).catch((error: unknown) => {
+      throw new ApiError(503, 'ServiceUnavailable', `cannot reach the peer ${name}: ${errorText(error)}`);
+    });
+    await sendBytes(call.request, call.response, status, body);
+  }
+
+  private async exchange(name: string, path: string, { request, response, upload }: RouteCall): Promise<Answer> {
+    const server = this.deps.servers.api(name);
+    if (!server) throw new Error('it is not connected');
+    const { certPem: cert, keyPem: key } = await this.certificate();
+    const options = { ...server, cert, key, path, method: request.method, agent: false };
+    return new Promise((resolve, reject) => {
+      const outgoing = dialWithin(httpsRequest(options)).on('error', reject);
+      response.once('close', () => outgoing.destroy());
+      outgoing.once('response', (answer) => {
+        const parts: Buffer[] = [];
+        let size = 0;
+        answer.on('error', reject).on('data', (part: Buffer) => {
+          size += part.length;
+          if (size > MAX_ANSWER_BYTES) answer.destroy(new Error('its answer is too large'));
+          else parts.push(part);
+        });
+        answer.once('end', () => resolve({ status: answer.statusCode ?? 502, body: Buffer.concat(parts) }));
+      });
+      if (request.method === 'GET') outgoing.end();
+      else upload.on('error', (error) => outgoing.destroy(error)).pipe(outgoing);
+    });
+  }
+
+  private async certificate(): Promise<CertificatePem> {
+    const atMs = this.deps.clock.nowMs();
+    if (this.issued && Math.abs(atMs - this.issued.atMs) < CERTIFICATE_LIFE_MS / 24) return this.issued;
+    const issued = await this.deps.ca.issueClient({ ...ADMIN, commonName: USER, lifeMs: CERTIFICATE_LIFE_MS });
+    this.issued = { ...issued, atMs };
+    return issued;
+  }
+}

@@ -1,0 +1,65 @@
+/** Clients for a given peer. Its address may be a private one of another site, where nothing or a different peer answers. */
+import { ApiError } from '../api/errors.js';
+import type { HttpClient, HttpClientOptions } from '../client/http-client.js';
+import { connect, credentialsFor, type ConnectionFlags } from './connection.js';
+import type { CliContext } from './context.js';
+
+export interface PeerAddress {
+  readonly id: string;
+  readonly name: string;
+  readonly address?: string;
+  readonly apiPort?: number;
+}
+
+/** Time for a peer to answer at its own address, in milliseconds. */
+const DIRECT_MS = 4_000;
+
+async function isPeer(client: HttpClient, { id }: PeerAddress, timeoutMs: number): Promise<boolean> {
+  try {
+    const { self } = await client.connection.json<{ self?: { id: string } }>({ path: '/skein/v1/status', timeoutMs });
+    return self?.id === id;
+  } catch (error) {
+    if (error instanceof ApiError) return false;
+    throw error;
+  }
+}
+
+type Options = Partial<HttpClientOptions>;
+
+/** The first of these servers at which that peer answers. */
+async function findPeer(
+  peer: PeerAddress,
+  servers: readonly string[],
+  flags: ConnectionFlags,
+  context: CliContext,
+  options: Options,
+): Promise<HttpClient | undefined> {
+  for (const server of servers) {
+    const { client } = await connect({ ...flags, server }, context, options);
+    if (await isPeer(client, peer, DIRECT_MS)) return client;
+    client.close();
+  }
+  return undefined;
+}
+
+const urlOf = ({ address, apiPort }: PeerAddress) => `https://${address}:${apiPort}`;
+
+/** Undefined when the peer does not answer at its own address. */
+export const connectDirectly = (peer: PeerAddress, flags: ConnectionFlags, context: CliContext) =>
+  findPeer(peer, [urlOf(peer)], flags, context, {});
+
+/**
+ * At the peer's own address if it answers there; otherwise at, or through, the server that the flags mean. The client serves only for
+ * the status, upgrade and chaos routes. When nothing works it is one for the peer's own address, whose errors say why.
+ */
+export async function connectToPeer(
+  peer: PeerAddress,
+  flags: ConnectionFlags,
+  context: CliContext,
+  options: Options = {},
+): Promise<HttpClient> {
+  const { server } = credentialsFor(flags, context);
+  const forwarded = `${server.replace(/\/$/, '')}/skein/v1/via/${encodeURIComponent(peer.name)}`;
+  const found = await findPeer(peer, [urlOf(peer), server, forwarded], flags, context, options);
+  return found ?? (await connect({ ...flags, server: urlOf(peer) }, context, options)).client;
+}

@@ -1,0 +1,62 @@
+/**
+ * The link annotations and the zone label of this node. Pure.
+ *
+ * A cluster on a single link gets neither: one zone for all nodes would tell nothing, and would make anti-affinity by zone
+ * unsatisfiable. A link is named after its oldest node and keeps that name when the node leaves.
+ */
+import { ipFamilyOf, type IpNetwork } from '../../base/ip-address.js';
+import { compareText } from '../../base/text-order.js';
+import {
+  LINK_ANNOTATION,
+  LINK_NETWORKS_ANNOTATION,
+  linkNetworksOf,
+  linkOf,
+  ZONE_LABEL,
+  zoneOf,
+} from '../../api/node-links.js';
+import type { Node } from '../../api/types/core-v1.js';
+
+export interface LinkFacts {
+  readonly self: Node;
+  /** Of the interface that has the node's address. */
+  readonly networks: readonly IpNetwork[];
+  /** Nodes that are known to be on this link. */
+  readonly neighbours: readonly Node[];
+  /** Nodes that are known to be on another. */
+  readonly distant: readonly Node[];
+}
+
+export interface LinkPatch {
+  readonly annotations: Readonly<Record<string, string>>;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+const isLabelValue = (text: string) => text.length <= 63 && /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/.test(text);
+const ageOf = ({ metadata }: Node) => `${metadata.creationTimestamp} ${metadata.name}`;
+
+function newName(oldest: Node, taken: ReadonlySet<string | undefined>): string {
+  const name = `link-${oldest.metadata.name}`;
+  const base = isLabelValue(`${name}-999`) && isLabelValue(name) ? name : `link-${oldest.metadata.uid?.slice(0, 8)}`;
+  for (let n = 1; ; n++) {
+    const candidate = n === 1 ? base : `${base}-${n}`;
+    if (!taken.has(candidate)) return candidate;
+  }
+}
+
+/** Undefined when the Node is as it should be. */
+export function planLink({ self, networks, neighbours, distant }: LinkFacts): LinkPatch | undefined {
+  const local = [self, ...neighbours].toSorted((a, b) => compareText(ageOf(a), ageOf(b)));
+  if (distant.length === 0 && !local.some(linkOf)) return undefined;
+  const before = linkNetworksOf(self).filter((network) => ipFamilyOf(network) === 'IPv4');
+  const hasMoved = before.length > 0 && networks.length > 0 && !before.some((network) => networks.includes(network));
+  const trusted = hasMoved ? local.filter((node) => node !== self) : local;
+  const link =
+    trusted.map(linkOf).find((name) => name !== undefined && isLabelValue(name)) ??
+    newName(local[0] ?? self, new Set(distant.map(linkOf)));
+  // A label that differs from the link's name is somebody's choice.
+  const chosenZone = (node: Node) => (zoneOf(node) === linkOf(node) ? undefined : zoneOf(node));
+  const zone = [self, ...local].map(chosenZone).find((name) => name !== undefined) ?? link;
+  const annotations = { [LINK_ANNOTATION]: link, [LINK_NETWORKS_ANNOTATION]: networks.join(',') };
+  const isCurrent = Object.entries(annotations).every(([key, value]) => self.metadata.annotations?.[key] === value);
+  return isCurrent && zoneOf(self) === zone ? undefined : { annotations, labels: { [ZONE_LABEL]: zone } };
+}

@@ -1,0 +1,111 @@
+/**
+ * The one place that decides at which address this machine reaches another node.
+ *
+ * A node's InternalIP is its machine's own address. At another site it may be private, and may belong to a different machine here:
+ * two homes can both have a 192.168.1.10. Such a node is reached at its address in the pod network, through the tunnel. Either way
+ * TLS verifies which node answered.
+ */
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
+import type { Cancel } from '../../base/clock.js';
+import type { Node, Pod } from '../../api/types/core-v1.js';
+import { podNetworkAddress, type PathStatus, type PathView } from '../../node/network/paths/status.js';
+import { internalIp } from '../../node/network/peers.js';
+
+export interface NodeAddressesDeps {
+  readonly nodeOf: (name: string) => Node | undefined;
+  /** The address at the other end of the agents' connection: `relayed` if a third peer carries it, undefined without one. */
+  readonly remoteHostOf: (name: string) => string | undefined;
+}
+
+const NODE_USER = 'system:node:';
+
+/** Options of a TLS client. The server name also keeps pooled connections and sessions of two nodes with one address apart. */
+export function verifiedAs(node: string) {
+  return {
+    servername: node,
+    checkServerIdentity(host: string, certificate: PeerCertificate): Error | undefined {
+      // A certificate also lists its machine's host name, which may be another node's name.
+      const holder = String(certificate.subject?.CN ?? '');
+      if (!holder.startsWith(NODE_USER)) return checkServerIdentity(host, certificate);
+      if (holder === NODE_USER + node) return undefined;
+      return new Error(`node ${holder.slice(NODE_USER.length)} answers at this address, not ${node}`);
+    },
+  };
+}
+
+/** The node is on another link, and the route to its pods does not depend on its InternalIP. */
+export const isTunneled = ({ path, sameLink }: PathStatus): boolean =>
+  !sameLink && (path === 'wireguard' || path === 'relay' || path === 'stream');
+
+interface Mapping {
+  readonly internal: string | undefined;
+  readonly podNetwork: string | undefined;
+  /** For the agent's own servers. */
+  readonly tunneled: boolean;
+  /** Its InternalIP does not lead to it from here. */
+  readonly hidden: boolean;
+}
+
+export class NodeAddresses {
+  private mappings: ReadonlyMap<string, Mapping> = new Map();
+  /** Kept while a node is not connected, so that a restart of its agent changes no address. */
+  private remoteHosts: ReadonlyMap<string, string | undefined> = new Map();
+  private readonly listeners = new Set<() => void>();
+
+  constructor(private readonly deps: NodeAddressesDeps) {}
+
+  /** Where a node's kubelet and API server are reached; `announced` is the address of its machine. Use {@link verifiedAs} there. */
+  serverHost(node: string, announced: string): string {
+    const mapping = this.mappings.get(node);
+    return (mapping?.tunneled ? mapping.podNetwork : undefined) ?? announced;
+  }
+
+  /** Where to connect for `address` on that node: it changes only if it is the node's own, as that of a host-network pod is. */
+  endpointHost(node: string, address: string): string {
+    const mapping = this.mappings.get(node);
+    return (mapping?.hidden && mapping.internal === address ? mapping.podNetwork : undefined) ?? address;
+  }
+
+  /** The pod with the address at which it is reached from here. */
+  reachablePod(pod: Pod): Pod {
+    const podIP = pod.status?.podIP && this.endpointHost(pod.spec?.nodeName ?? '', pod.status.podIP);
+    return !podIP || podIP === pod.status?.podIP ? pod : { ...pod, status: { ...pod.status, podIP } };
+  }
+
+  /** The agents' connection shows that the node's InternalIP is its real address as seen from here. */
+  isDirect(node: string): boolean {
+    const internal = this.mappings.get(node)?.internal;
+    return internal !== undefined && this.remoteHosts.get(node) === internal;
+  }
+
+  onChange(listener: () => void): Cancel {
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
+  }
+
+  /** To be called when paths, connections or Nodes' addresses have changed. */
+  update(view: Pick<PathView, 'paths'>): void {
+    const paths = view.paths();
+    const { remoteHosts, mappings: before } = this;
+    this.remoteHosts = new Map(paths.map(({ node }) => [node, this.deps.remoteHostOf(node) ?? remoteHosts.get(node)]));
+    this.mappings = new Map(paths.map((path) => [path.node, this.mappingOf(path)]));
+    if (redirections(before) === redirections(this.mappings)) return;
+    for (const listener of this.listeners) listener();
+  }
+
+  private mappingOf(path: PathStatus): Mapping {
+    const node = this.deps.nodeOf(path.node);
+    const internal = node && internalIp(node);
+    const isUnrouted = path.path === 'none' && !path.sameLink;
+    return {
+      internal,
+      podNetwork: node && podNetworkAddress(node),
+      // With a broken tunnel the machine's address is the better chance for logs and exec.
+      tunneled: isTunneled(path) && path.reachable !== false,
+      hidden: (isTunneled(path) || isUnrouted) && this.remoteHosts.get(path.node) !== internal,
+    };
+  }
+}
+
+const redirections = (mappings: ReadonlyMap<string, Mapping>): string =>
+  JSON.stringify([...mappings].filter(([, { tunneled, hidden }]) => tunneled || hidden));

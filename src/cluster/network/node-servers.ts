@@ -1,0 +1,45 @@
+/** Options for HTTPS requests of this peer to the kubelet or API server of another. */
+import type { RequestOptions } from 'node:https';
+import type { TlsMaterial } from '../../base/tls.js';
+import type { Node } from '../../api/types/core-v1.js';
+import { internalIp } from '../../node/network/peers.js';
+import type { MembershipView } from '../../p2p/membership-view.js';
+import { attributesOf } from '../liveness.js';
+import { verifiedAs, type NodeAddresses } from './node-addresses.js';
+
+export type ServerOptions = RequestOptions & { readonly host: string; readonly port: number };
+
+export interface NodeServersDeps {
+  readonly addresses: Pick<NodeAddresses, 'serverHost'>;
+  readonly membership: Pick<MembershipView, 'members'>;
+  readonly nodeOf: (name: string) => Node | undefined;
+  readonly certificates: { readonly tls: TlsMaterial };
+}
+
+export class NodeServers {
+  constructor(private readonly deps: NodeServersDeps) {}
+
+  /** With this peer's certificate. Undefined when no address is known. */
+  kubelet(name: string): ServerOptions | undefined {
+    const node = this.deps.nodeOf(name);
+    const { address = node && internalIp(node), kubeletPort } = this.attributes(name);
+    return this.options(name, address, kubeletPort ?? node?.status?.daemonEndpoints?.kubeletEndpoint?.Port);
+  }
+
+  api(name: string): ServerOptions | undefined {
+    const { address, apiPort } = this.attributes(name);
+    return this.options(name, address, apiPort);
+  }
+
+  /** Those of the live peer that is this node. They tell of a new address sooner than the Node does. */
+  private attributes(name: string) {
+    const holders = this.deps.membership.members().filter((one) => one.name === name && one.liveness !== 'dead');
+    return holders.map(attributesOf).find(({ displaced }) => displaced !== true) ?? {};
+  }
+
+  private options(name: string, address: unknown, port: unknown): ServerOptions | undefined {
+    if (typeof address !== 'string' || typeof port !== 'number') return undefined;
+    const { certificates, addresses } = this.deps;
+    return { ...certificates.tls, ...verifiedAs(name), host: addresses.serverHost(name, address), port };
+  }
+}
