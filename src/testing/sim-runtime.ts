@@ -89,6 +89,10 @@ export class SimFiles implements PodFiles {
     return Promise.resolve(`/pods/${uid}/${file}`);
   }
 
+  read(uid: string, file: string): Promise<string> {
+    return Promise.resolve(this.files.get(uid)?.get(file) ?? '');
+  }
+
   readEnd(path: string, bytes: number): Promise<string> {
     const [, , uid = '', ...file] = path.split('/');
     return Promise.resolve(this.files.get(uid)?.get(file.join('/'))?.slice(-bytes) ?? '');

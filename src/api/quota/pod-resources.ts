@@ -32,16 +32,26 @@ function whole(spec: Spec, which: 'requests' | 'limits'): Map<string, Quantity> 
   return total;
 }
 
+/** What the containers come to, whatever the pod as a whole states. */
+export const containersTotal = (spec: Spec, which: 'requests' | 'limits'): Amounts => whole(spec, which);
+
+/** Pod-level amounts replace those of the containers. */
+function effective(spec: Spec, which: 'requests' | 'limits'): Map<string, Quantity> {
+  const total = whole(spec, which);
+  if (spec?.resources) for (const [name, amount] of amountsOf(spec.resources[which])) total.set(name, amount);
+  return total;
+}
+
 /** `overhead` false leaves out what the runtime class adds. */
 export function podRequests(spec: Spec, overhead = true): Amounts {
-  const total = whole(spec, 'requests');
+  const total = effective(spec, 'requests');
   if (overhead && spec?.overhead) addTo(total, amountsOf(spec.overhead));
   return total;
 }
 
 /** The overhead raises only limits that there are. */
 export function podLimits(spec: Spec, overhead = true): Amounts {
-  const total = whole(spec, 'limits');
+  const total = effective(spec, 'limits');
   if (!overhead || !spec?.overhead) return total;
   for (const [name, amount] of amountsOf(spec.overhead)) {
     const present = total.get(name);

@@ -1,4 +1,5 @@
 /** The quality-of-service class of a pod (`core/v1/helper/qos`). */
+import { hasPodLevelResources } from '../node-features.js';
 import type { DeepReadonly } from '../object.js';
 import { parseQuantity } from '../quantity.js';
 import type { Container, PodSpec } from '../types/core-v1.js';
@@ -9,7 +10,11 @@ const COUNTED = ['cpu', 'memory'] as const;
 
 /** Guaranteed: every container limits CPU and memory and requests the same. BestEffort: nobody asks for anything. */
 export function qosClassOf(spec: DeepReadonly<PodSpec> | undefined): QosClass {
-  const containers: DeepReadonly<Container>[] = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
+  // Pod-level resources alone decide, where there are any.
+  const containers: DeepReadonly<Pick<Container, 'resources'>>[] =
+    spec?.resources && hasPodLevelResources(spec)
+      ? [{ resources: spec.resources }]
+      : [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
   let anything = false;
   let guaranteed = containers.length > 0;
   for (const { resources } of containers) {

@@ -36,6 +36,9 @@ interface Seen {
   usedMs: number;
 }
 
+/** A container's annotation: the ids of the images that it mounts. */
+export const IMAGE_VOLUMES_NOTE = 'skein.dev/image-volumes';
+
 export class ImageCollector implements Service {
   readonly name = 'images/collector';
   private readonly seen = new Map<string, Seen>();
@@ -98,7 +101,13 @@ export class ImageCollector implements Service {
     const { runtime, clock } = this.deps;
     const now = clock.monotonicMs();
     const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
-    const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
+    const used = new Set(
+      containers.flatMap(({ image, imageId, annotations }) => [
+        image,
+        imageId,
+        ...(annotations[IMAGE_VOLUMES_NOTE]?.split(' ') ?? []),
+      ]),
+    );
     const present = new Set(images.map(({ id }) => id));
     for (const id of this.seen.keys()) if (!present.has(id)) this.seen.delete(id);
     const idle: { readonly image: Image; readonly seen: Seen }[] = [];

@@ -53,7 +53,7 @@ function lacking(pod: Pod, active: readonly Pod[], node: Node): Verdict | undefi
 const amount = (name: string, quantity: string | number) =>
   name === 'cpu' ? parseQuantity(quantity).milliValue : parseQuantity(quantity).value;
 
-/** App containers and sidecars add up; plain init containers count by their maximum. cpu in thousandths. */
+/** App containers and sidecars add up; plain init containers count by their maximum. A pod-level request replaces that. cpu in thousandths. */
 export function requestOf(pod: Pod, name: string): number {
   const { containers, initContainers = [], overhead = {} } = pod.spec ?? { containers: [] };
   const of = (container: (typeof containers)[number]) => {
@@ -68,7 +68,11 @@ export function requestOf(pod: Pod, name: string): number {
   }
   const running = containers.reduce((sum, container) => sum + of(container), sidecars);
   const extra = overhead[name];
-  return Math.max(running, peak) + (extra === undefined ? 0 : amount(name, extra));
+  const whole = pod.spec?.resources?.requests?.[name];
+  return (
+    (whole === undefined ? Math.max(running, peak) : amount(name, whole)) +
+    (extra === undefined ? 0 : amount(name, extra))
+  );
 }
 
 function hostPorts(pod: Pod): string[] {

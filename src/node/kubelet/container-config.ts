@@ -6,10 +6,12 @@ import type { ObjectSource } from '../volumes/object-source.js';
 import type { MountedVolume, PodFiles } from '../volumes/pod-volumes.js';
 import { pathSegment } from '../volumes/safe-paths.js';
 import type { ContainerConfig, Image, Mount } from '../runtime/runtime.js';
+import { grantedTo } from './allocation.js';
 import { NOTE, specHash } from './container-notes.js';
 import { containerResources } from './container-resources.js';
 import { ContainerConfigError, environmentOf, expand, expandAll, type Environment } from './environment.js';
 import type { Action } from './plan.js';
+import { IMAGE_VOLUMES_NOTE } from '../images/image-collector.js';
 import { publicImageId } from '../images/reference.js';
 import { identityOf } from './pod-model.js';
 import { appArmorOf, appArmorProfile, seccompOf, userOf, verifyNonRoot } from './security.js';
@@ -19,6 +21,10 @@ export interface ConfigContext {
   readonly start: Extract<Action, { type: 'start' }>;
   readonly image: Image;
   readonly volumes: ReadonlyMap<string, MountedVolume>;
+  /** By the names of the volumes. */
+  readonly imageVolumes?: ReadonlyMap<string, Image>;
+  /** The runtime can make submounts read-only. */
+  readonly recursiveReadOnly?: boolean;
   readonly objects: ObjectSource;
   readonly facts: DownwardFacts;
   readonly files: Pick<PodFiles, 'write' | 'subPath'>;
@@ -34,7 +40,8 @@ export async function containerConfig(context: ConfigContext): Promise<Container
   const { spec } = start;
   const own = spec.securityContext ?? {};
   verifyNonRoot(pod, spec, image);
-  const env = await environmentOf(pod, spec, context.objects, context.facts);
+  const env = await environmentOf(pod, spec, context.objects, context.facts, context.volumes);
+  const mountedImages = Array.from(context.imageVolumes?.values() ?? [], ({ id }) => id);
   const message = await messageFile(context);
   const fsGroup = pod.spec?.securityContext?.fsGroup;
   const groups = pod.spec?.securityContext?.supplementalGroups ?? [];
@@ -53,6 +60,8 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     resources: containerResources(pod, spec, context.memoryCapacityBytes),
     user: userOf(pod, spec, image),
     groups: fsGroup === undefined ? groups : [...new Set([...groups, fsGroup])],
+    strictGroups: pod.spec?.securityContext?.supplementalGroupsPolicy === 'Strict',
+    unmaskedProc: own.procMount === 'Unmasked' && pod.spec?.hostUsers === false,
     privileged: own.privileged ?? false,
     readOnlyRootfs: own.readOnlyRootFilesystem ?? false,
     addCapabilities: own.capabilities?.add ?? [],
@@ -73,6 +82,9 @@ export async function containerConfig(context: ConfigContext): Promise<Container
       [NOTE.messagePath]: message.mount.hostPath,
       [NOTE.messagePolicy]: spec.terminationMessagePolicy ?? 'File',
       [NOTE.graceSeconds]: String(pod.spec?.terminationGracePeriodSeconds ?? 30),
+      [NOTE.resources]: JSON.stringify(grantedTo(pod, spec)),
+      ...(start.round ? { [NOTE.round]: String(start.round) } : {}),
+      ...(mountedImages.length > 0 ? { [IMAGE_VOLUMES_NOTE]: mountedImages.join(' ') } : {}),
       ...(spec.lifecycle?.preStop ? { [NOTE.preStop]: JSON.stringify(spec.lifecycle.preStop) } : {}),
     },
   };
@@ -94,14 +106,23 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
   const mounts: Mount[] = [];
   const wanted = context.start.spec.volumeMounts ?? [];
   for (const [index, mount] of wanted.entries()) {
+    const containerPath = mount.mountPath.startsWith('/') ? mount.mountPath : `/${mount.mountPath}`;
+    const id = context.imageVolumes?.get(mount.name)?.id;
+    if (id !== undefined) {
+      const image = { id, subPath: subPathOf(mount, env) };
+      mounts.push({ hostPath: '', containerPath, readOnly: true, propagation: 'private', image });
+      continue;
+    }
     const volume = context.volumes.get(mount.name);
     if (!volume) throw new ContainerConfigError(`cannot find volume "${mount.name}" to mount into container`);
     const hostPath = await sourcePath(context, volume, mount, index, env);
     mounts.push({
       hostPath,
-      containerPath: mount.mountPath.startsWith('/') ? mount.mountPath : `/${mount.mountPath}`,
+      containerPath,
       readOnly: volume.readOnly || mount.readOnly === true,
-      recursive: mount.recursiveReadOnly !== undefined && mount.recursiveReadOnly !== 'Disabled',
+      recursive:
+        mount.recursiveReadOnly === 'Enabled' ||
+        (mount.recursiveReadOnly === 'IfPossible' && context.recursiveReadOnly === true),
       relabel: volume.path.includes(`/${context.pod.metadata.uid}/`),
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
     });
@@ -125,6 +146,9 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
   return mounts;
 }
 
+const subPathOf = ({ subPath = '', subPathExpr }: VolumeMount, env: Environment): string =>
+  subPathExpr ? expand(subPathExpr, (name) => env.find(([key]) => key === name)?.[1]) : subPath;
+
 async function sourcePath(
   { pod, start, files }: ConfigContext,
   volume: MountedVolume,
@@ -132,9 +156,7 @@ async function sourcePath(
   index: number,
   env: Environment,
 ): Promise<string> {
-  const written = mount.subPathExpr
-    ? expand(mount.subPathExpr, (name) => env.find(([key]) => key === name)?.[1])
-    : mount.subPath;
+  const written = subPathOf(mount, env);
   if (!written) return volume.path;
   try {
     return await files.subPath(pod.metadata.uid ?? '', {

@@ -15,6 +15,12 @@ export const NOTE = {
   preStop: 'skein.dev/pre-stop',
   /** The image by its digest, as the status shows it. */
   imageId: 'skein.dev/image-id',
+  /** The requests and limits that it was created with. */
+  resources: 'skein.dev/resources',
+  /** The same of a sandbox that has a cgroup of the pod. */
+  podLimits: 'skein.dev/pod-limits',
+  /** How often all containers of the pod were restarted before it; absent for never. */
+  round: 'skein.dev/restart-round',
 } as const;
 
 /** What a running container may not change under it: in practice its image, the one mutable field. */

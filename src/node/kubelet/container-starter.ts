@@ -7,16 +7,19 @@ import { SECRETS } from '../../api/resource.js';
 import type { EphemeralContainer, Pod, Secret } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
-import type { ImageManager } from '../images/image-manager.js';
+import type { ImageManager, PullPolicy } from '../images/image-manager.js';
 import type { Image, Runtime, Sandbox } from '../runtime/runtime.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
 import { VolumeBusyError } from '../volumes/payloads.js';
 import type { MountedVolume, PodFiles } from '../volumes/pod-volumes.js';
 import { containerConfig } from './container-config.js';
+import { NOTE } from './container-notes.js';
+import { needsPodCgroup, podCgroupLimits } from './container-resources.js';
 import { ContainerConfigError } from './environment.js';
 import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
+import { unsupportedFeature } from './node-features.js';
 import { sysctlName, type NodeSecurity } from './node-security.js';
 import { DeviceError, HANDLER_NOTE, handlerOf, type PodDevices } from './pod-devices.js';
 import { identityOf, instancesOf, newestSandbox, podContainers } from './pod-model.js';
@@ -119,6 +122,8 @@ export class ContainerStarter {
     if (!(await this.prepareDevices(state))) return undefined;
     try {
       const handler = await handlerOf(this.deps.client, pod);
+      const userNamespace = pod.spec?.hostUsers === false;
+      const limits = needsPodCgroup(pod) ? podCgroupLimits(pod) : undefined;
       const sandbox = await runtime.runSandbox({
         ...identityOf(pod),
         attempt,
@@ -129,13 +134,18 @@ export class ContainerStarter {
         shareProcessNamespace: pod.spec?.shareProcessNamespace ?? false,
         privileged: podContainers(pod).some(({ spec }) => spec.securityContext?.privileged === true),
         seLinux: pod.spec?.securityContext?.seLinuxOptions,
-        lone: handler === undefined && isLone(pod),
+        lone: handler === undefined && !userNamespace && isLone(pod),
+        userNamespace,
+        limits,
         handler,
         sysctls: Object.fromEntries(
           (pod.spec?.securityContext?.sysctls ?? []).map(({ name, value }) => [sysctlName(name), value]),
         ),
         dns: dnsOf(pod, node.clusterDns, node.hostDns),
-        annotations: handler === undefined ? {} : { [HANDLER_NOTE]: handler },
+        annotations: {
+          ...(handler === undefined ? {} : { [HANDLER_NOTE]: handler }),
+          ...(limits ? { [NOTE.podLimits]: JSON.stringify(limits) } : {}),
+        },
       });
       this.worked(state, '');
       const ignored = nameSettingsProblem(pod);
@@ -151,11 +161,12 @@ export class ContainerStarter {
 
   async start(state: PodState, start: Start): Promise<void> {
     const { spec } = start;
-    const image = await this.image(state, start);
-    if (!image || state.ending.signal.aborted) return;
+    const image = await this.image(state, spec, spec.image ?? '', spec.imagePullPolicy);
+    const imageVolumes = image && (await this.imageVolumes(state, spec));
+    if (!image || !imageVolumes || state.ending.signal.aborted) return;
     let id: string;
     try {
-      id = await this.create(state, start, image);
+      id = await this.create(state, start, image, imageVolumes);
     } catch (error) {
       const config = error instanceof ContainerConfigError || error instanceof VolumeError;
       const reason = config ? 'CreateContainerConfigError' : 'CreateContainerError';
@@ -209,13 +220,29 @@ export class ContainerStarter {
     return { nodeName, hostIps, allocatable, podIps: podIps({ pod, observed, hostIps }) };
   }
 
-  private async image(state: PodState, { spec }: Start): Promise<Image | undefined> {
+  /** The images that the container mounts, by the names of their volumes; undefined when one is not to be had now. */
+  private async imageVolumes(state: PodState, spec: Start['spec']): Promise<Map<string, Image> | undefined> {
+    const images = new Map<string, Image>();
+    for (const { name, image: source } of state.pod.spec?.volumes ?? []) {
+      if (!source || !spec.volumeMounts?.some((mount) => mount.name === name)) continue;
+      const image = await this.image(state, spec, source.reference ?? '', source.pullPolicy);
+      if (!image) return undefined;
+      images.set(name, image);
+    }
+    return images;
+  }
+
+  private async image(
+    state: PodState,
+    spec: Start['spec'],
+    reference: string,
+    policy: PullPolicy | undefined,
+  ): Promise<Image | undefined> {
     const { pod } = state;
-    const reference = spec.image ?? '';
     const latest = !reference.includes('@') && /^[^:]*$|:latest$/.test(reference.split('/').at(-1) ?? '');
     const ensured = this.deps.images.ensure({
       reference,
-      policy: spec.imagePullPolicy ?? (latest ? 'Always' : 'IfNotPresent'),
+      policy: policy ?? (latest ? 'Always' : 'IfNotPresent'),
       owner: state.uid,
       namespace: pod.metadata.namespace ?? '',
       auths: registryAuths(await this.pullSecrets(pod), reference),
@@ -247,8 +274,16 @@ export class ContainerStarter {
     return secrets;
   }
 
-  private async create(state: PodState, start: Start, image: Image): Promise<string> {
+  private async create(
+    state: PodState,
+    start: Start,
+    image: Image,
+    imageVolumes: ReadonlyMap<string, Image>,
+  ): Promise<string> {
     const { pod } = state;
+    // Ephemeral containers come after admission, and the node may have had another runtime then.
+    const unsupported = unsupportedFeature(withOnly(pod, start.spec), this.deps.runtime);
+    if (unsupported) throw new ContainerConfigError(unsupported.message.replace('Pod was rejected: ', ''));
     const volumes = await this.volumesOf(state);
     const processesOf = this.targetOf(state, start);
     const config = {
@@ -257,6 +292,8 @@ export class ContainerStarter {
         start,
         image,
         volumes,
+        imageVolumes,
+        recursiveReadOnly: this.deps.runtime.features().recursiveReadOnly,
         objects: this.deps.objects,
         facts: this.facts(state),
         files: this.deps.volumes,
@@ -326,6 +363,11 @@ export class ContainerStarter {
     this.tries.get(state)?.delete(name);
   }
 }
+
+const withOnly = (pod: Pod, container: Start['spec']): Pod => ({
+  ...pod,
+  spec: { ...pod.spec, containers: [container], initContainers: [], ephemeralContainers: [] },
+});
 
 const isAwaited = (error: unknown) => error instanceof VolumeError && error.cause instanceof VolumeBusyError;
 

@@ -1,6 +1,6 @@
 /** The environment of a container: service variables, `envFrom`, `env` with its sources and `$(VAR)` expansion. */
 import { ownValue } from '../../base/own-value.js';
-import type { Container, EnvVar, Pod, Service } from '../../api/types/core-v1.js';
+import type { Container, EnvVar, FileKeySelector, Pod, Service } from '../../api/types/core-v1.js';
 import { podField, resourceField, type DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
 
@@ -16,6 +16,7 @@ export async function environmentOf(
   spec: Container,
   objects: ObjectSource,
   facts: DownwardFacts,
+  volumes: Context['volumes'] = new Map(),
 ): Promise<Environment> {
   const namespace = pod.metadata.namespace ?? 'default';
   const services = await serviceVariables(pod, objects);
@@ -40,7 +41,7 @@ export async function environmentOf(
   const lookup = (name: string) => result.get(name) ?? services.get(name);
   for (const variable of spec.env ?? []) {
     const value = variable.valueFrom
-      ? await valueFrom(variable, { pod, spec, namespace, objects, facts })
+      ? await valueFrom(variable, { pod, spec, namespace, objects, facts, volumes })
       : expand(variable.value ?? '', lookup);
     if (value !== undefined) set(variable.name, value);
   }
@@ -54,6 +55,20 @@ interface Context {
   readonly namespace: string;
   readonly objects: ObjectSource;
   readonly facts: DownwardFacts;
+  readonly volumes: ReadonlyMap<string, { readonly path: string }>;
+}
+
+async function valueFromFile({ volumeName, path, key, optional }: FileKeySelector, { volumes }: Context) {
+  const volume = volumes.get(volumeName);
+  if (!volume) throw new ContainerConfigError(`cannot find the volume "${volumeName}" referenced by FileKeyRef`);
+  const { readEnvFile, valueInEnvFile } = await import('./env-files.js');
+  const value = await readEnvFile(volume.path, path)
+    .then((text) => valueInEnvFile(text ?? '', key))
+    .catch((error: Error) => {
+      throw new ContainerConfigError(`couldn't parse env file "${path}": ${error.message}`);
+    });
+  if (value !== undefined || optional === true) return value;
+  throw new ContainerConfigError(`environment variable key "${key}" not found in file "${path}"`);
 }
 
 async function valueFrom({ valueFrom: from }: EnvVar, context: Context): Promise<string | undefined> {
@@ -64,6 +79,7 @@ async function valueFrom({ valueFrom: from }: EnvVar, context: Context): Promise
   } catch (error) {
     throw new ContainerConfigError(error instanceof Error ? error.message : String(error));
   }
+  if (from?.fileKeyRef) return valueFromFile(from.fileKeyRef, context);
   if (from?.configMapKeyRef) {
     const { name = '', key, optional } = from.configMapKeyRef;
     const map = await objects.configMap(namespace, name);

@@ -39,8 +39,10 @@ import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
 import type { PodDevices } from './pod-devices.js';
 import type { Verdict } from './plan.js';
+import { unsupportedFeature } from './node-features.js';
 import { admitSecurity, PLAIN_NODE } from './node-security.js';
 import { newPodState, PodWorker } from './pod-worker.js';
+import { Resizer } from './resizer.js';
 import { learn } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 import { SyncSlots } from './sync-slots.js';
@@ -154,6 +156,17 @@ export class Kubelet implements Service {
     };
     const onDisk = () => new PodVolumes(sources, { root: options.root, tmpfs: options.tmpfs ?? false });
     this.volumes = deps.files?.(sources) ?? onDisk();
+    const resizer = new Resizer({
+      runtime,
+      clock,
+      event,
+      again,
+      volumes: this.volumes,
+      states: () => this.states.values(),
+      allocatable: () => deps.node?.known()?.status?.allocatable ?? options.context.allocatable,
+      // Downward API files show the resources.
+      allocated: (uid) => this.refreshedMs.set(uid, -Infinity),
+    });
     this.worker = new PodWorker(
       {
         runtime,
@@ -162,6 +175,7 @@ export class Kubelet implements Service {
         log,
         images: deps.images,
         prober: this.prober,
+        resizer,
         volumes: this.volumes,
         objects,
         devices: deps.devices,
@@ -392,7 +406,8 @@ export class Kubelet implements Service {
       .filter((other) => other !== state && other.admitted && !other.removed && !other.verdict)
       .map((other) => other.pod);
     const { security = PLAIN_NODE } = this.options.context;
-    return this.deps.refusal?.(pod) ?? admitSecurity(pod, security) ?? admit(pod, others, node);
+    const unsupported = admitSecurity(pod, security) ?? unsupportedFeature(pod, this.deps.runtime);
+    return this.deps.refusal?.(pod) ?? unsupported ?? admit(pod, others, node);
   }
 
   /** ConfigMaps, Secrets and downward API files follow their sources while the pod runs. */

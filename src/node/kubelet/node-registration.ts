@@ -10,8 +10,9 @@ import { isAlreadyExists, isConflict, isNotFound } from '../../api/errors.js';
 import { canonicalQuantity } from '../../api/quantity.js';
 import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
-import type { Client } from '../../client/client.js';
+import { servesFeature, type Client } from '../../client/client.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { featureStatus } from './node-features.js';
 import { ensureNodeLease } from './node-lease.js';
 import type { PodDevices } from './pod-devices.js';
 import type { MachineFacts } from '../../host/machine-facts.js';
@@ -39,7 +40,7 @@ export interface NodeRegistrationOptions {
 
 interface Deps {
   readonly client: Client;
-  readonly runtime: Pick<Runtime, 'name' | 'version' | 'listImages'>;
+  readonly runtime: Pick<Runtime, 'name' | 'version' | 'listImages' | 'features'>;
   readonly machine: MachineFacts;
   readonly devices?: Pick<PodDevices, 'counts'>;
   readonly clock: Clock;
@@ -225,7 +226,10 @@ export class NodeRegistration implements Service {
     const extended = Object.entries(present.status?.capacity ?? {}).filter(([name]) => !Object.hasOwn(whole, name));
     const devices = (part: 'capacity' | 'allocatable') =>
       Array.from(this.deps.devices?.counts() ?? [], ([name, count]) => [name, canonicalQuantity(count[part])] as const);
+    const { declaredFeatures, ...features } = featureStatus(runtime.features());
     return {
+      ...features,
+      ...(servesFeature(this.deps.client, 'NodeDeclaredFeatures') ? { declaredFeatures } : {}),
       addresses: [
         ...addresses.map((address) => ({ type: 'InternalIP', address })),
         { type: 'Hostname', address: nodeName },
@@ -259,7 +263,7 @@ export class NodeRegistration implements Service {
           ? (before?.containerRuntimeVersion ?? `${runtime.name}://Unknown`)
           : `${runtime.name}://${version}`,
       kernelVersion: machine.kernelVersion,
-      kubeProxyVersion: this.options.kubeletVersion,
+      kubeProxyVersion: '',
       kubeletVersion: this.options.kubeletVersion,
       machineID: machine.machineId,
       operatingSystem: 'linux',
@@ -310,5 +314,9 @@ function replacing(before: NodeStatus['allocatable'], after: NodeStatus['allocat
 function steady(status: NodeStatus): unknown {
   const { addresses, capacity, allocatable, daemonEndpoints, nodeInfo, images = [] } = status;
   const conditions = (status.conditions ?? []).map((condition) => ({ ...condition, lastHeartbeatTime: '' }));
-  return { addresses, capacity, allocatable, daemonEndpoints, nodeInfo, images, conditions };
+  // The API may leave out empty names and versions.
+  const handlers = status.runtimeHandlers?.map((handler) => [handler.name ?? '', handler.features]);
+  const info = { ...nodeInfo, kubeProxyVersion: nodeInfo?.kubeProxyVersion ?? '' };
+  const abilities = [handlers, status.features, status.declaredFeatures];
+  return { addresses, capacity, allocatable, daemonEndpoints, info, images, conditions, abilities };
 }

@@ -20,11 +20,11 @@ import {
   newestSandbox,
   podContainers,
   podText,
-  restartsAfter,
   type ContainerKind,
   type Observed,
   type PodContainer,
 } from './pod-model.js';
+import { isSuperseded, restartsAfter } from './restart-rules.js';
 
 /** What probes say of a container, by its runtime id. */
 export interface ProbeResults {
@@ -83,6 +83,10 @@ export interface PlanInput {
   readonly killing: ReadonlyMap<string, number>;
   /** Containers whose postStart hook failed. */
   readonly condemned: ReadonlyMap<string, string>;
+  /** Containers that restart for a resize. */
+  readonly resized: ReadonlySet<string>;
+  /** See restart-rules.ts. */
+  readonly round: number;
   readonly verdict: Verdict | undefined;
   /** Its volumes are given back already. */
   readonly freed: boolean;
@@ -100,6 +104,7 @@ export type Action =
       readonly attempt: number;
       readonly backoffMs: number;
       readonly sandboxId: string;
+      readonly round?: number;
     }
   | {
       readonly type: 'kill';
@@ -208,14 +213,14 @@ export function allDone(pod: Pod, observed: Observed): boolean {
   const failedInit = containers.some(({ spec, kind }) => {
     if (kind !== 'init') return false;
     const [newest] = instancesOf(observed, spec.name);
-    return newest?.state === 'exited' && newest.exitCode !== 0 && !restartsAfter(pod, kind, newest.exitCode);
+    return newest?.state === 'exited' && newest.exitCode !== 0 && !restartsAfter(pod, { spec, kind }, newest);
   });
   if (failedInit) return true;
   return containers
     .filter(({ kind }) => kind === 'app')
     .every(({ spec, kind }) => {
       const [newest] = instancesOf(observed, spec.name);
-      return newest?.state === 'exited' && !restartsAfter(pod, kind, newest.exitCode);
+      return newest?.state === 'exited' && !restartsAfter(pod, { spec, kind }, newest);
     });
 }
 
@@ -246,6 +251,8 @@ class RunningPlan {
     if (this.isOver()) {
       return { actions: this.endOfSidecars(), wakeAtMs: undefined, finished: true };
     }
+    const superseded = aliveOf(observed).filter(isSuperseded);
+    if (superseded.length > 0) return { actions: this.killAtOnce(superseded), wakeAtMs: undefined, finished: false };
     const containers = podContainers(pod);
     const initialized = this.initialize(containers.filter(({ kind }) => kind === 'init' || kind === 'sidecar'));
     for (const container of containers) {
@@ -260,6 +267,13 @@ class RunningPlan {
     return allDone(this.input.pod, this.input.observed);
   }
 
+  private killAtOnce(containers: readonly Container[]): Action[] {
+    const message = 'Killing container to restart all containers of the pod';
+    return containers
+      .filter(({ id }) => this.input.killing.get(id) !== 0)
+      .map((container) => ({ type: 'kill', container, graceSeconds: 0, message, after: [] }));
+  }
+
   private endOfSidecars(): Action[] {
     const { pod, observed, killing } = this.input;
     return killAll(pod, aliveOf(observed), graceOf(pod)).filter(({ container }) => !killing.has(container.id));
@@ -270,7 +284,7 @@ class RunningPlan {
     // App containers that exist prove that initialization was complete, even if dead init containers are gone.
     const { pod, observed } = this.input;
     const begun = (pod.spec?.containers ?? []).some(({ name }) =>
-      observed.containers.some((one) => one.name === name && one.sandboxId === this.sandbox.id),
+      observed.containers.some((one) => one.name === name && one.sandboxId === this.sandbox.id && !isSuperseded(one)),
     );
     for (const container of containers) {
       const [newest] = instancesOf(observed, container.spec.name);
@@ -283,7 +297,7 @@ class RunningPlan {
       if (begun) continue;
       // A new sandbox runs the init containers again.
       const current = newest?.sandboxId === this.sandbox.id ? newest : undefined;
-      if (current?.state === 'exited' && current.exitCode === 0) continue;
+      if (current?.state === 'exited' && current.exitCode === 0 && !restartsAfter(pod, container, current)) continue;
       if (!current && newest) this.start(container, newest.attempt + 1, 0);
       else this.keep(container);
       return false;
@@ -303,8 +317,8 @@ class RunningPlan {
       this.actions.push({ type: 'remove-container', id: newest.id });
       return this.start(container, newest.attempt, Number(newest.annotations[NOTE.backoffMs] ?? 0) || 0);
     }
-    if (newest.sandboxId === this.sandbox.id && !restartsAfter(pod, kind, newest.exitCode)) return undefined;
-    if (newest.sandboxId !== this.sandbox.id && kind === 'app' && !restartsAfter(pod, kind, newest.exitCode)) {
+    if (newest.sandboxId === this.sandbox.id && !restartsAfter(pod, container, newest)) return undefined;
+    if (newest.sandboxId !== this.sandbox.id && kind === 'app' && !restartsAfter(pod, container, newest)) {
       return undefined;
     }
     const restart = restartTime(newest, spec, this.input.backoff, nowMs);
@@ -316,7 +330,7 @@ class RunningPlan {
   }
 
   private judge(running: Container, { spec }: PodContainer): void {
-    const { pod, probes, killing, condemned } = this.input;
+    const { pod, probes, killing, condemned, resized } = this.input;
     if (killing.has(running.id)) return;
     const kill = (message: string, graceSeconds: number) =>
       this.actions.push({ type: 'kill', container: running, graceSeconds, message, after: [] });
@@ -324,9 +338,10 @@ class RunningPlan {
     const hook = condemned.get(running.id);
     if (isOutdated(running, spec)) {
       kill(`Container ${spec.name} definition changed, will be restarted`, graceOf(pod));
-    } else if (hook !== undefined) kill(hook, graceOf(pod));
+    } else if (resized.has(running.id)) kill(`Container ${spec.name} resize requires restart`, graceOf(pod));
+    else if (hook !== undefined) kill(hook, graceOf(pod));
     else if (failed) {
-      const ends = pod.spec?.restartPolicy === 'Never' ? '' : ', will be restarted';
+      const ends = (spec.restartPolicy ?? pod.spec?.restartPolicy) === 'Never' ? '' : ', will be restarted';
       kill(`Container ${spec.name} failed ${failed.probe} probe${ends}`, failed.graceSeconds ?? graceOf(pod));
     }
   }
@@ -334,7 +349,15 @@ class RunningPlan {
   private start({ spec, kind }: PodContainer, attempt: number, backoffMs: number): void {
     const failure = failureOf(this.input.failures, spec);
     if (failure && holdsBack(failure, this.input.nowMs)) return this.wake(failure.retryAtMs);
-    this.actions.push({ type: 'start', spec, kind, attempt, backoffMs, sandboxId: this.sandbox.id });
+    this.actions.push({
+      type: 'start',
+      spec,
+      kind,
+      attempt,
+      backoffMs,
+      sandboxId: this.sandbox.id,
+      round: this.input.round,
+    });
     return undefined;
   }
 

@@ -72,15 +72,6 @@ export function newestSandbox(observed: Observed): Sandbox | undefined {
   return [...observed.sandboxes].sort((a, b) => b.attempt - a.attempt || b.createdAtMs - a.createdAtMs)[0];
 }
 
-/** Whether a container that ended so has to run again. */
-export function restartsAfter(pod: Pod, kind: ContainerKind, exitCode: number): boolean {
-  if (kind === 'ephemeral') return false;
-  if (kind === 'sidecar') return true;
-  const policy = pod.spec?.restartPolicy ?? 'Always';
-  if (kind === 'init') return exitCode !== 0 && policy !== 'Never';
-  return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
-}
-
 export function isTerminalPhase(phase: string | undefined): boolean {
   return phase === 'Failed' || phase === 'Succeeded';
 }

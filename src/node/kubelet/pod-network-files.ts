@@ -25,12 +25,13 @@ const MAX_KERNEL_HOSTNAME = 64;
 
 export function hostnameOf(pod: Pod, nodeName: string): string {
   if (pod.spec?.hostNetwork) return nodeName;
+  if (pod.spec?.hostnameOverride) return pod.spec.hostnameOverride;
   return (pod.spec?.hostname ?? pod.metadata.name ?? '').slice(0, MAX_HOSTNAME).replace(/(?<![-.])[-.]+$/, '');
 }
 
 export function domainOf(pod: Pod, clusterDomain: string): string {
   const subdomain = pod.spec?.subdomain;
-  return subdomain ? `${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}` : '';
+  return subdomain && !pod.spec?.hostnameOverride ? `${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}` : '';
 }
 
 /** What hostname(1) says: with `setHostnameAsFQDN` all of the name. Throws where the kernel could not hold it. */

@@ -1,19 +1,44 @@
 /** What the kubelet keeps in memory about one pod between its syncs. */
 import type { Pod } from '../../api/types/core-v1.js';
 import type { PodStatus } from '../../api/types/core-v1.js';
+import type { CgroupLimits } from '../runtime/runtime.js';
+import type { Allocation, Granted } from './allocation.js';
 import type { Failure } from './plan.js';
 import type { Verdict } from './plan.js';
 import type { Observed } from './pod-model.js';
+import type { Refusal } from './resize-plan.js';
+
+export interface ResizeState {
+  /** What an earlier life of the agent left has been read. */
+  adopted: boolean;
+  /** The cgroups may differ from what is known of them. */
+  unverified: boolean;
+  /** The allocation is not in its file yet. */
+  unsaved: boolean;
+  /** A resize was granted, and its end has not been announced. */
+  started: boolean;
+  /** Why the desired resources are not allocated. */
+  pending: Refusal | undefined;
+  error: { readonly message: string; readonly retryAtMs: number } | undefined;
+  /** By container id, where it may differ from what the container was created with. */
+  readonly actuated: Map<string, Granted>;
+  /** The same by sandbox id. */
+  readonly podLimits: Map<string, CgroupLimits>;
+  /** Ids of containers that restart for a resize. */
+  readonly restarting: Set<string>;
+}
 
 /** What the kubelet knows of one pod beside the API and the runtime. */
 export interface PodState {
   readonly uid: string;
-  /** With this node's own newest status, which the API may not have yet. */
+  /** With this node's own newest status, which the API may not have yet, and with the allocated resources. */
   pod: Pod;
   /** The newest version that the API has shown. */
   known: Pod;
   /** The newest status that this node made. */
   reported: PodStatus | undefined;
+  allocation: Allocation;
+  readonly resize: ResizeState;
   removed: boolean;
   admitted: boolean;
   verdict: Verdict | undefined;

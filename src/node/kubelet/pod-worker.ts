@@ -7,18 +7,22 @@ import { errorText, type Logger } from '../../base/log.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
-import type { Client } from '../../client/client.js';
+import { servesFeature, type Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { Prober } from '../probes/prober.js';
 import type { Container, Runtime } from '../runtime/runtime.js';
 import type { PodFiles } from '../volumes/pod-volumes.js';
+import { reportedAllocation, withAllocation } from './allocation.js';
 import { NOTE, RESTART_BACKOFF, type BackoffRule } from './container-notes.js';
 import { ContainerKiller } from './container-killer.js';
 import { ContainerStarter, type NodeContext, type StarterDeps } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
 import { planPod, type Action } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
-import { podIps, podStatus } from './status.js';
+import type { Resizer } from './resizer.js';
+import { withDetails } from './resource-status.js';
+import { findRestarts } from './restart-rules.js';
+import { isOwnCondition, podIps, podStatus } from './status.js';
 import { StatusWriter } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 
@@ -28,6 +32,7 @@ export interface PodWorkerDeps extends StarterDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly prober: Prober;
+  readonly resizer: Resizer;
   readonly volumes: PodFiles;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
@@ -65,6 +70,7 @@ export class PodWorker {
 
   async sync(state: PodState): Promise<SyncResult> {
     state.observed = await this.observe(state);
+    await this.deps.resizer.adopt(state);
     for (;;) {
       const { sandboxes } = state.observed;
       const result = await this.step(state);
@@ -74,16 +80,27 @@ export class PodWorker {
   }
 
   private async step(state: PodState): Promise<SyncResult> {
-    const { clock, node } = this.deps;
-    const { observed } = state;
-    const { pod } = state;
-    const ending = state.removed || pod.metadata.deletionTimestamp !== undefined;
+    const { clock, node, resizer, runtime } = this.deps;
+    const ending = state.removed || state.pod.metadata.deletionTimestamp !== undefined;
     if (ending && !state.ending.signal.aborted) state.ending.abort(new Error('the pod is ending'));
     this.checkDeadline(state);
+    resizer.decide(state);
+    const { pod, resize } = state;
+    const resizes = resizer.plan(state);
+    const restarts = findRestarts(pod, state.observed, resize.restarting);
+    const { observed, round } = restarts;
     this.watchProbes(state, observed, ending || state.verdict !== undefined);
-    const plan = planPod({ ...state, observed, probes: this.deps.prober, nowMs: clock.nowMs(), backoff: this.backoff });
+    const plan = planPod({
+      ...state,
+      observed,
+      round,
+      resized: resize.restarting,
+      probes: this.deps.prober,
+      nowMs: clock.nowMs(),
+      backoff: this.backoff,
+    });
     if (!state.removed) {
-      const status = podStatus({
+      const basic = podStatus({
         pod,
         observed,
         probes: this.deps.prober,
@@ -92,12 +109,26 @@ export class PodWorker {
         verdict: state.verdict,
         backoff: this.backoff,
         hostIps: node.hostIps,
-        runtimeName: this.deps.runtime.name,
+        runtimeName: runtime.name,
         finished: plan.finished,
       });
+      const details = {
+        pod,
+        observed,
+        restarts,
+        resize,
+        nowMs: clock.nowMs(),
+        features: runtime.features(),
+        actuatedOf: (container: Container) => resizer.actuatedOf(state, container),
+        isResizing: resizer.isInProgress(state, resizes),
+        servesNewFields: servesFeature(this.deps.client, 'PodObservedGenerationTracking'),
+      };
+      const status = withDetails(basic, details, isOwnCondition);
       this.statuses.report(state, this.deps.devices?.withHealth(pod, status) ?? status);
       if (changesPlan(pod, status)) this.deps.again(state.uid);
     }
+    await resizer.save(state);
+    await resizer.actuate(state, resizes);
     for (const action of plan.actions) await this.act(state, action);
     for (const known of [this.terminationMessages, this.excused]) {
       for (const id of known.keys()) {
@@ -190,8 +221,8 @@ export class PodWorker {
     this.deps.event(pod, 'Normal', 'DeadlineExceeded', message);
   }
 
-  private wakeAfter({ pod, verdict }: PodState, wakeAtMs: number | undefined): number | undefined {
-    const times = wakeAtMs === undefined ? [] : [wakeAtMs];
+  private wakeAfter({ pod, verdict, resize }: PodState, wakeAtMs: number | undefined): number | undefined {
+    const times = [wakeAtMs, resize.error?.retryAtMs].filter((time) => time !== undefined);
     const { activeDeadlineSeconds } = pod.spec ?? {};
     const since = pod.status?.startTime;
     if (activeDeadlineSeconds !== undefined && since !== undefined && !verdict) {
@@ -284,9 +315,22 @@ function changesPlan({ spec, status: before }: Pod, { phase, startTime }: PodSta
 }
 
 export function newPodState(pod: Pod, removed: boolean): PodState {
+  const allocation = reportedAllocation(pod);
   return {
     uid: pod.metadata.uid ?? '',
-    pod,
+    pod: withAllocation(pod, allocation),
+    allocation,
+    resize: {
+      adopted: false,
+      unverified: false,
+      unsaved: false,
+      started: false,
+      pending: undefined,
+      error: undefined,
+      actuated: new Map(),
+      podLimits: new Map(),
+      restarting: new Set(),
+    },
     known: pod,
     reported: undefined,
     removed,

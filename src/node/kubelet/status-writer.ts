@@ -13,7 +13,9 @@ import { isConflict, isNotFound } from '../../api/errors.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
+import { withAllocation } from './allocation.js';
 import { identityOf, sameStatus } from './pod-model.js';
+import { PASSING_CONDITIONS } from './resource-status.js';
 import { overlayStatus } from './status.js';
 import type { PodState } from './pod-state.js';
 
@@ -175,9 +177,10 @@ export class StatusWriter {
     const { resourceVersion } = known.metadata;
     // A merge patch leaves what it does not name; nothing but ours may stay.
     const cleared = Object.fromEntries(Object.keys(known.status ?? {}).map((key) => [key, null]));
+    const next = overlayStatus(known.status ?? {}, status);
     const patch = {
       metadata: { uid, ...(resourceVersion === undefined ? {} : { resourceVersion }) },
-      status: { ...cleared, ...overlayStatus(known.status ?? {}, status) },
+      status: { ...cleared, ...next, ...removedAmounts(known.status, next) },
     };
     return this.deps.client.patch<Pod>(PODS, namespace, name, 'merge', patch, {
       subresource: 'status',
@@ -200,21 +203,41 @@ export class StatusWriter {
   }
 }
 
+/** Maps are merged too: a resource that they no longer name has to be removed by its name. */
+function removedAmounts(before: PodStatus = {}, { allocatedResources, resources }: PodStatus): object {
+  const replacing = (old: object = {}, now?: object) =>
+    now ? { ...Object.fromEntries(Object.keys(old).map((name) => [name, null])), ...now } : null;
+  const { requests, limits } = before.resources ?? {};
+  return {
+    ...(allocatedResources ? { allocatedResources: replacing(before.allocatedResources, allocatedResources) } : {}),
+    ...(resources && before.resources
+      ? {
+          resources: { requests: replacing(requests, resources.requests), limits: replacing(limits, resources.limits) },
+        }
+      : {}),
+  };
+}
+
 /** Takes a version of the pod that the API has shown, unless a newer one is known. */
 export function learn(state: PodState, pod: Pod): void {
   if (Number(pod.metadata.resourceVersion) < Number(state.known.metadata.resourceVersion)) return;
   state.known = pod;
-  state.pod = state.reported ? { ...pod, status: overlayStatus(pod.status ?? {}, state.reported) } : pod;
+  const allocated = withAllocation(pod, state.allocation);
+  state.pod = state.reported ? { ...allocated, status: overlayStatus(pod.status ?? {}, state.reported) } : allocated;
 }
 
 const hasBegun = ({ known }: PodState, { phase }: PodStatus) =>
   phase === 'Running' && (known.status?.phase ?? 'Pending') === 'Pending' && !known.metadata.deletionTimestamp;
 
-/** True for what others wait for: phases, readiness, running, ends, restarts, reasons of failure. */
+/** True for what others wait for: phases, readiness, running, ends, restarts, reasons of failure, resizes, a new generation. */
 function matters(before: PodStatus | undefined, after: PodStatus): boolean {
   const gist = (status: PodStatus | undefined) => ({
     phase: status?.phase ?? 'Pending',
     reason: status?.reason,
+    generation: status?.observedGeneration ?? 1,
+    passing: (status?.conditions ?? [])
+      .filter(({ type }) => PASSING_CONDITIONS.has(type))
+      .map((one) => [one.type, one.status, one.reason]),
     ready: status?.conditions?.some(({ type, status: truth }) => type === 'Ready' && truth === 'True') ?? false,
     containers: [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])]
       .filter(({ state, restartCount }) => restartCount > 0 || !STEPS.has(state?.waiting?.reason ?? 'none'))

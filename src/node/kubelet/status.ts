@@ -22,12 +22,13 @@ import {
   isTerminalPhase,
   newestSandbox,
   podContainers,
-  restartsAfter,
   statusOf,
   type ContainerKind,
   type Observed,
   type PodContainer,
 } from './pod-model.js';
+import { PASSING_CONDITIONS } from './resource-status.js';
+import { isSuperseded, restartsAfter } from './restart-rules.js';
 
 export interface StatusInput {
   readonly pod: Pod;
@@ -160,7 +161,7 @@ function stateOf(
   const { pod, failures, nowMs, finished } = input;
   if (newest?.state === 'running') return { running: { startedAt: rfc3339(newest.startedAtMs) } };
   const over = finished || pod.metadata.deletionTimestamp !== undefined || input.verdict !== undefined;
-  if (newest?.state === 'exited' && (over || !restartsAfter(pod, kind, newest.exitCode))) {
+  if (newest?.state === 'exited' && (over || !restartsAfter(pod, { spec, kind }, newest))) {
     return { terminated: terminated(input, newest) };
   }
   const beginning = waiting((pod.spec?.initContainers ?? []).length > 0 ? 'PodInitializing' : 'ContainerCreating');
@@ -173,7 +174,7 @@ function stateOf(
   if (newest && restart) {
     const { atMs, waitMs } = restart;
     if (atMs > nowMs) return waiting('CrashLoopBackOff', backoffText(pod, spec.name, waitMs));
-    return { terminated: terminated(input, newest) };
+    return isSuperseded(newest) ? waiting('RestartingAllContainers') : { terminated: terminated(input, newest) };
   }
   return beginning;
 }
@@ -214,7 +215,12 @@ function phaseOf(input: StatusInput, init: readonly ContainerStatus[], apps: rea
   const previous = pod.status?.phase;
   if (previous === 'Failed' || previous === 'Succeeded') return previous;
   if (verdict) return 'Failed';
-  const policy = pod.spec?.restartPolicy ?? 'Always';
+  const containers = new Map(podContainers(pod).map((container) => [container.spec.name, container]));
+  const restarts = (name: string, { exitCode }: ContainerStateTerminated) => {
+    const container = containers.get(name);
+    const exit = instancesOf(input.observed, name).find(({ state }) => state === 'exited') ?? { exitCode };
+    return container !== undefined && restartsAfter(pod, container, exit);
+  };
   const sidecars = new Set((pod.spec?.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
   const ends = apps.map(
     (status) => status.state?.terminated ?? (status.state?.waiting && status.lastState?.terminated),
@@ -226,15 +232,14 @@ function phaseOf(input: StatusInput, init: readonly ContainerStatus[], apps: rea
     const end = status.state?.terminated;
     if (sidecars.has(status.name)) {
       if (status.started !== true && !apps.some((app) => app.containerID)) return 'Pending';
-    } else if (end && end.exitCode !== 0 && policy === 'Never') return 'Failed';
+    } else if (end && end.exitCode !== 0 && !restarts(status.name, end)) return 'Failed';
     else if (end?.exitCode !== 0 && !apps.some((app) => app.containerID)) return 'Pending';
   }
   const running = apps.filter((status) => status.state?.running).length;
   const stopped = ends.filter((end) => end !== undefined).length;
   if (running + stopped < apps.length) return 'Pending';
-  if (running > 0 || policy === 'Always') return 'Running';
-  if (ends.every((end) => end?.exitCode === 0)) return 'Succeeded';
-  return policy === 'Never' ? 'Failed' : 'Running';
+  if (running > 0 || apps.some(({ name }, index) => ends[index] && restarts(name, ends[index]))) return 'Running';
+  return ends.every((end) => end?.exitCode === 0) ? 'Succeeded' : 'Failed';
 }
 
 const OWN_CONDITIONS = new Set([
@@ -243,12 +248,16 @@ const OWN_CONDITIONS = new Set([
   'Ready',
   'ContainersReady',
   'PodScheduled',
+  ...PASSING_CONDITIONS,
 ]);
+
+export const isOwnCondition = ({ type, reason }: PodCondition): boolean =>
+  OWN_CONDITIONS.has(type) || reason === BY_KUBELET;
 
 /** This node's newest status over the one the API has: conditions of others (readiness gates) are theirs. */
 export function overlayStatus(theirs: PodStatus, ours: PodStatus): PodStatus {
   const { nominatedNodeName } = theirs;
-  const own = (ours.conditions ?? []).filter((one) => OWN_CONDITIONS.has(one.type) || one.reason === BY_KUBELET);
+  const own = (ours.conditions ?? []).filter(isOwnCondition);
   const others = (theirs.conditions ?? []).filter((one) => !own.some(({ type }) => type === one.type));
   return {
     ...ours,

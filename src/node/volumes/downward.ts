@@ -68,7 +68,10 @@ export function resourceField(
   const resource = rest.join('.');
   const { limits = {}, requests = {} } = container.resources ?? {};
   if (kind !== 'limits' && kind !== 'requests') throw new DownwardError(`unsupported resource: ${selector.resource}`);
-  const fallback = kind === 'limits' ? facts.allocatable[resource] : (limits[resource] ?? 0);
+  const fallback =
+    kind === 'limits'
+      ? (pod.spec?.resources?.limits?.[resource] ?? facts.allocatable[resource])
+      : (limits[resource] ?? 0);
   const value = parseQuantity((kind === 'limits' ? limits : requests)[resource] ?? fallback ?? 0).nano;
   const given = parseQuantity(selector.divisor ?? '1').nano;
   const divisor = given === 0n ? 1_000_000_000n : given;

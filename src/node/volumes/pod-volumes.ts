@@ -60,6 +60,8 @@ export interface PodFiles {
   endedAtMs(pod: Pod): Promise<number>;
   /** Writes a file of the pod's own, in place: containers have the file itself mounted. Returns its path. */
   write(uid: string, file: string, text: string, mode: number): Promise<string>;
+  /** What {@link write} wrote; empty when it cannot be read. */
+  read(uid: string, file: string): Promise<string>;
   /** The end of a file, at most `bytes` of it; empty when it cannot be read. */
   readEnd(path: string, bytes: number): Promise<string>;
   /** Removes the volumes of a pod that has ended, and lets others have what is behind its claims. Its other files stay. */
@@ -121,6 +123,8 @@ export class PodVolumes implements PodFiles {
     const mounted = new Map<string, MountedVolume>();
     let failure: VolumeError | undefined;
     for (const volume of pod.spec?.volumes ?? []) {
+      // The runtime mounts it for each container.
+      if (volume.image) continue;
       if (failure && !(volume.projected ?? volume.configMap ?? volume.secret ?? volume.downwardAPI)) continue;
       try {
         const mount = () => this.mountOne(pod, volume, facts);
@@ -163,6 +167,10 @@ export class PodVolumes implements PodFiles {
       await writeWithMode(path, text, mode);
     }
     return path;
+  }
+
+  read(uid: string, file: string): Promise<string> {
+    return readFile(join(this.podDirectory(uid), file), 'utf8').catch(() => '');
   }
 
   async readEnd(path: string, bytes: number): Promise<string> {

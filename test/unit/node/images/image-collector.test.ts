@@ -45,7 +45,7 @@ describe('image collector', () => {
           list: () =>
             Promise.resolve({
               sandboxes: [],
-              containers: used.map((imageId) => ({ imageId, image: '' }) as unknown as Container),
+              containers: used.map((imageId) => ({ imageId, image: '', annotations: {} }) as unknown as Container),
             }),
           listImages: () => Promise.resolve(images),
           removeImage: (id) => {

@@ -6,6 +6,7 @@ import { LEASES, NODES } from '../../../../src/api/resource.js';
 import type { Lease } from '../../../../src/api/types/coordination-v1.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
 import { NodeRegistration } from '../../../../src/node/kubelet/node-registration.js';
+import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 
@@ -25,7 +26,7 @@ describe('the registration of a node', () => {
     ephemeralStorageBytes: 2 ** 30,
     pressure,
   };
-  const runtime = { name: 'fake', version: () => Promise.resolve('1'), listImages: () => Promise.resolve([]) };
+  const runtime = new FakeRuntime({ clock, random: seededRandom(2) });
   const registration = new NodeRegistration(
     { client, clock, machine, runtime, log: silentLogger },
     { nodeName: 'a', addresses: ['192.0.2.1'], kubeletVersion: 'v1', kubeletPort: 10_250, heartbeatMs: 60_000 },

@@ -1,0 +1,62 @@
+/**
+ * Whether a container that has exited runs again: its `restartPolicyRules`, its own `restartPolicy`, then the pod's (KEP-5307). Pure.
+ *
+ * `RestartAllContainers` (KEP-5532) needs no state of its own. Every container carries the round in which it was started. An exit that matches
+ * such a rule ends its round: containers of ended rounds are killed, and start again in order whatever their policies say.
+ */
+import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
+import type { Container } from '../runtime/runtime.js';
+import { NOTE } from './container-notes.js';
+import { instancesOf, podContainers, type Observed, type PodContainer } from './pod-model.js';
+
+type Exit = Pick<Container, 'exitCode'> & Partial<Pick<Container, 'annotations'>>;
+
+/** Only in what the kubelet observes: why the container runs again in any case. */
+const FORCED = 'skein.dev/forced-restart';
+
+function actionOn({ restartPolicyRules = [] }: ContainerSpec, exitCode: number): string | undefined {
+  return restartPolicyRules.find(
+    ({ exitCodes }) => exitCodes && (exitCodes.values ?? []).includes(exitCode) === (exitCodes.operator === 'In'),
+  )?.action;
+}
+
+export function restartsAfter(pod: Pod, { spec, kind }: PodContainer, { exitCode, annotations }: Exit): boolean {
+  if (kind === 'ephemeral') return false;
+  if (kind === 'sidecar' || annotations?.[FORCED] !== undefined) return true;
+  if (kind === 'init' && exitCode === 0) return false;
+  if (actionOn(spec, exitCode) !== undefined) return true;
+  const policy = spec.restartPolicy ?? pod.spec?.restartPolicy ?? 'Always';
+  return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
+}
+
+/** It belongs to a round that has ended. */
+export const isSuperseded = ({ annotations }: Container): boolean => annotations[FORCED] === 'all';
+
+export interface Restarts {
+  /** With the marks that {@link restartsAfter} and {@link isSuperseded} read. */
+  readonly observed: Observed;
+  /** For containers that start now. */
+  readonly round: number;
+  /** A round has ended, and no container of the next one exists yet. */
+  readonly restartingAll: boolean;
+}
+
+const roundOf = ({ annotations }: Container): number => Number(annotations[NOTE.round]) || 0;
+
+/** `resized` are the ids of containers that are restarted for a resize: their exit is no failure. */
+export function findRestarts(pod: Pod, observed: Observed, resized: ReadonlySet<string>): Restarts {
+  const newest = Math.max(0, ...observed.containers.map(roundOf));
+  const restartingAll = podContainers(pod).some(({ spec }) => {
+    const [last] = spec.restartPolicyRules ? instancesOf(observed, spec.name) : [];
+    if (last?.state !== 'exited' || roundOf(last) !== newest || resized.has(last.id)) return false;
+    return actionOn(spec, last.exitCode) === 'RestartAllContainers';
+  });
+  const round = restartingAll ? newest + 1 : newest;
+  if (round === 0 && resized.size === 0) return { observed, round, restartingAll };
+  const containers = observed.containers.map((container) => {
+    const marked = (notes: object) => ({ ...container, annotations: { ...container.annotations, ...notes } });
+    if (roundOf(container) < round) return marked({ [FORCED]: 'all' });
+    return resized.has(container.id) ? marked({ [FORCED]: 'resize', [NOTE.backoffMs]: '0' }) : container;
+  });
+  return { observed: { ...observed, containers }, round, restartingAll };
+}

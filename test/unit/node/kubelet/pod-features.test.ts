@@ -1,0 +1,336 @@
+import assert from 'node:assert/strict';
+import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger } from '../../../../src/base/log.js';
+import { seededRandom } from '../../../../src/base/random.js';
+import { PODS } from '../../../../src/api/resource.js';
+import type { Container, Pod, PodSpec } from '../../../../src/api/types/core-v1.js';
+import { ImageManager } from '../../../../src/node/images/image-manager.js';
+import { specHash } from '../../../../src/node/kubelet/container-notes.js';
+import { readEnvFile, valueInEnvFile } from '../../../../src/node/kubelet/env-files.js';
+import { Kubelet } from '../../../../src/node/kubelet/kubelet.js';
+import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
+import type { FakePrograms } from '../../../../src/node/runtime/fake/program.js';
+import type { ContainerConfig, RuntimeFeatures } from '../../../../src/node/runtime/runtime.js';
+import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { SimFiles, type FileTable } from '../../../../src/testing/sim-runtime.js';
+
+const MIB = 1 << 20;
+const container = (name: string, more: Partial<Container> = {}): Container => ({ name, image: 'web:1', ...more });
+const sized = (cpu: string, memory = '64Mi') => ({ requests: { cpu, memory }, limits: { cpu, memory } });
+const on = (action: string, operator: string, ...values: number[]) => ({
+  restartPolicyRules: [{ action, exitCodes: { operator, values } }],
+});
+
+describe('kubelet: pod features of Kubernetes 1.36', () => {
+  let clock: ManualClock;
+  let client: MemoryClient;
+  let runtime: FakeRuntime;
+  let kubelet: Kubelet;
+  let programs: FakePrograms;
+  let features: Partial<RuntimeFeatures>;
+  let files: FileTable;
+  let created: ContainerConfig[];
+
+  async function start(): Promise<void> {
+    const deps = { client, runtime, clock, random: seededRandom(2), log: silentLogger };
+    const dns = { servers: [], searches: [], options: [] };
+    const context = {
+      nodeName: 'a',
+      hostIps: ['192.0.2.1'],
+      clusterDns: { servers: ['10.96.0.10'], domain: 'cluster.local' },
+      hostDns: dns,
+      memoryCapacityBytes: 2 ** 30,
+      allocatable: { cpu: '2', memory: '1Gi' },
+    };
+    const images = new ImageManager(deps);
+    kubelet = new Kubelet(
+      { ...deps, images, files: (sources) => new SimFiles(files, sources) },
+      { root: '/', context },
+    );
+    await kubelet.start();
+  }
+
+  async function stop(): Promise<void> {
+    const stopped = kubelet.stop();
+    await clock.advance(0);
+    await stopped;
+  }
+
+  beforeEach(async () => {
+    clock = new ManualClock();
+    client = new MemoryClient({ clock, random: seededRandom(1) });
+    programs = () => ({});
+    features = {};
+    files = new Map();
+    created = [];
+    const run: FakePrograms = (config) => (created.push(config), programs(config));
+    runtime = new FakeRuntime({ clock, random: seededRandom(3) }, { programs: run, features });
+    await start();
+  });
+
+  afterEach(stop);
+
+  const pod = (name = 'p') => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name)!;
+  const statusOf = (index = 0) => pod().status!.containerStatuses![index]!;
+  const idOf = (index = 0) => statusOf(index).containerID!.replace('fake://', '');
+  const conditionOf = (type: string) => pod().status?.conditions?.find((one) => one.type === type);
+
+  /** Time is simulated and no file is real, so everything that is due has happened afterwards. */
+  async function pass(seconds = 3): Promise<void> {
+    for (let step = 0; step < seconds * 4; step++) await clock.advance(250);
+  }
+
+  async function create(spec: PodSpec, name = 'p'): Promise<void> {
+    await client.create<Pod>(PODS, { metadata: { namespace: 'default', name }, spec: { nodeName: 'a', ...spec } });
+    await pass();
+  }
+
+  async function change(spec: Partial<PodSpec>): Promise<void> {
+    await client.patch(PODS, 'default', 'p', 'merge', { spec });
+    await pass();
+  }
+
+  const resize = (resources: object, more: Partial<Container> = {}) =>
+    change({ containers: [container('web', { resources, ...more })] });
+
+  describe('resize', () => {
+    it('changes the limits of the running container and reports them', async () => {
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      const id = idOf();
+      await resize(sized('500m', '128Mi'));
+      assert.equal(idOf(), id);
+      const limits = { cpuShares: 512, cpuQuotaUs: 50_000, cpuPeriodUs: 100_000, memoryLimitBytes: 128 * MIB };
+      assert.deepEqual(runtime.limitsOf(id), limits);
+      assert.deepEqual(statusOf().resources, sized('500m', '128Mi'));
+      assert.deepEqual(statusOf().allocatedResources, { cpu: '500m', memory: '128Mi' });
+      assert.deepEqual(pod().status?.allocatedResources, { cpu: '500m', memory: '128Mi' });
+      assert.equal(conditionOf('PodResizeInProgress'), undefined);
+    });
+
+    it('restarts a container only for the resource whose policy says so, also when it then exits with 0', async () => {
+      const policy = { resizePolicy: [{ resourceName: 'memory', restartPolicy: 'RestartContainer' }] };
+      await create({
+        restartPolicy: 'OnFailure',
+        containers: [container('web', { resources: sized('100m'), ...policy })],
+      });
+      await resize(sized('200m'), policy);
+      assert.equal(statusOf().restartCount, 0);
+      runtime.stopContainer = (id) => Promise.resolve(runtime.crash(id, 0, 'Completed'));
+      for (const [count, mebibytes] of [
+        [1, 128],
+        [2, 256],
+      ] as const) {
+        await resize(sized('200m', `${mebibytes}Mi`), policy);
+        assert.deepEqual([statusOf().restartCount, statusOf().ready], [count, true]);
+        assert.equal(runtime.limitsOf(idOf())?.memoryLimitBytes, mebibytes * MIB);
+      }
+    });
+
+    it('defers a resize until another pod makes room, and keeps the allocation across a restart and a crash', async () => {
+      await create({ containers: [container('other', { resources: sized('1500m') })] }, 'other');
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      await resize(sized('200m'));
+      await resize(sized('1'));
+      assert.equal(
+        conditionOf('PodResizePending')?.message,
+        "Node didn't have enough resource: cpu, requested: 1000, used: 1500, capacity: 2000",
+      );
+      await stop();
+      runtime.crash(idOf());
+      await start();
+      await pass();
+      assert.deepEqual([statusOf().restartCount, conditionOf('PodResizePending')?.reason], [1, 'Deferred']);
+      assert.equal(runtime.limitsOf(idOf())?.cpuQuotaUs, 20_000);
+      await client.delete(PODS, 'default', 'other', { gracePeriodSeconds: 0 });
+      await pass();
+      assert.equal(conditionOf('PodResizePending'), undefined);
+      assert.equal(runtime.limitsOf(idOf())?.cpuQuotaUs, 100_000);
+    });
+
+    it('calls a resize beyond the node infeasible until it is taken back', async () => {
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      await resize(sized('3'));
+      assert.equal(conditionOf('PodResizePending')?.reason, 'Infeasible');
+      assert.deepEqual(statusOf().resources, sized('100m'));
+      await resize(sized('100m'));
+      assert.equal(conditionOf('PodResizePending'), undefined);
+    });
+
+    it('does not lower a memory limit below the use', async () => {
+      programs = () => ({ memoryBytes: 40 * MIB });
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      await resize(sized('100m', '32Mi'));
+      assert.match(conditionOf('PodResizeInProgress')?.message ?? '', /memory limit \(33554432\) below current usage/);
+      assert.deepEqual([statusOf().resources, statusOf().allocatedResources?.['memory']], [sized('100m'), '32Mi']);
+      assert.equal(runtime.limitsOf(idOf())?.memoryLimitBytes, 64 * MIB);
+    });
+
+    it('tries again after the runtime failed, and after the agent restarted meanwhile', async () => {
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      runtime.fail('updateContainer', new Error('busy'), new Error('still busy'));
+      await resize(sized('200m'));
+      assert.deepEqual([conditionOf('PodResizeInProgress')?.reason, statusOf().resources], ['Error', sized('100m')]);
+      await stop();
+      await start();
+      await pass(10);
+      assert.deepEqual([conditionOf('PodResizeInProgress'), statusOf().resources], [undefined, sized('200m')]);
+      assert.equal(runtime.limitsOf(idOf())?.cpuQuotaUs, 20_000);
+    });
+
+    it('adopts the container of an earlier release, and resizes it in place', async () => {
+      assert.equal(specHash(container('web')), 'ac14355a0a5d7cfb');
+      const createAsNow = runtime.createContainer.bind(runtime);
+      runtime.createContainer = (config) =>
+        createAsNow({ ...config, annotations: { 'skein.dev/spec-hash': specHash(container('web')) } });
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      const id = idOf();
+      await stop();
+      await start();
+      await pass();
+      await resize(sized('200m'));
+      assert.deepEqual([idOf(), runtime.limitsOf(id)?.cpuQuotaUs], [id, 20_000]);
+    });
+  });
+
+  describe('pod-level resources', () => {
+    it('limits the pod and the containers without limits of their own, and resizes both', async () => {
+      await create({
+        resources: sized('1', '256Mi'),
+        containers: [container('web'), container('log', { resources: sized('100m') })],
+      });
+      const [sandbox] = (await runtime.list()).sandboxes;
+      const memory = () => [sandbox!.id, idOf(0), idOf(1)].map((id) => runtime.limitsOf(id)!.memoryLimitBytes / MIB);
+      assert.deepEqual(memory(), [256, 256, 64]);
+      assert.equal(pod().status?.qosClass, 'Guaranteed');
+      await change({ resources: sized('500m', '128Mi') });
+      assert.deepEqual(memory(), [128, 128, 64]);
+      assert.deepEqual(pod().status?.resources, sized('500m', '128Mi'));
+    });
+
+    it('cannot be added to a running pod with several containers', async () => {
+      await create({ containers: [container('web', { resources: sized('100m') }), container('log')] });
+      await change({ resources: sized('1') });
+      assert.equal(conditionOf('PodResizePending')?.reason, 'Infeasible');
+    });
+  });
+
+  describe('restart rules', () => {
+    it("restarts on a listed exit code, and otherwise follows the container's policy over the pod's", async () => {
+      await create({
+        restartPolicy: 'Always',
+        containers: [container('web', { restartPolicy: 'Never', ...on('Restart', 'In', 42) })],
+      });
+      runtime.crash(idOf(), 42);
+      await pass();
+      assert.deepEqual([pod().status?.phase, statusOf().restartCount], ['Running', 1]);
+      runtime.crash(idOf(), 1);
+      await pass();
+      assert.equal(pod().status?.phase, 'Failed');
+    });
+
+    it('fails a pod whose init container must not restart', async () => {
+      programs = () => ({ exitAfterMs: 10, exitCode: 1 });
+      await create({ initContainers: [container('init', { restartPolicy: 'Never' })], containers: [container('web')] });
+      assert.deepEqual([pod().status?.phase, created.length], ['Failed', 1]);
+    });
+
+    it('restarts all containers in order in the same sandbox, with a back-off from the second time on', async () => {
+      programs = ({ name }) => (name === 'init' ? { exitAfterMs: 10 } : {});
+      const watcher = container('watcher', { restartPolicy: 'Never', ...on('RestartAllContainers', 'NotIn', 0) });
+      await create({
+        restartPolicy: 'Never',
+        initContainers: [container('init')],
+        containers: [container('web'), watcher],
+      });
+      const { podIP } = pod().status!;
+      runtime.crash(idOf(1), 88);
+      await pass();
+      assert.deepEqual(
+        created.map(({ name }) => name),
+        ['init', 'web', 'watcher', 'init', 'web', 'watcher'],
+      );
+      assert.deepEqual([pod().status?.phase, pod().status?.podIP, statusOf().ready], ['Running', podIP, true]);
+      assert.equal(conditionOf('AllContainersRestarting')?.status, 'False');
+      runtime.crash(idOf(1), 88);
+      await pass();
+      assert.deepEqual([created.length, conditionOf('AllContainersRestarting')?.status], [6, 'True']);
+      await stop();
+      await start();
+      await pass(15);
+      assert.deepEqual([created.length, statusOf(0).restartCount, statusOf(1).ready], [9, 2, true]);
+    });
+  });
+
+  it('refuses pods that ask for what the runtime cannot do', async () => {
+    Object.assign(features, { userNamespaces: false, strictGroups: false, recursiveReadOnly: false });
+    const mounting = (recursiveReadOnly: 'Enabled' | 'IfPossible') => ({
+      volumes: [{ name: 'v', emptyDir: {} }],
+      containers: [
+        container('web', { volumeMounts: [{ name: 'v', mountPath: '/v', readOnly: true, recursiveReadOnly }] }),
+      ],
+    });
+    await create({ hostUsers: false, containers: [container('web')] }, 'users');
+    await create({ securityContext: { supplementalGroupsPolicy: 'Strict' }, containers: [container('web')] }, 'groups');
+    await create(mounting('Enabled'), 'mounts');
+    assert.deepEqual(
+      ['users', 'groups', 'mounts'].map((name) => pod(name).status?.message?.split('does not support ')[1]),
+      ['hostUsers: false', 'supplementalGroupsPolicy: Strict', 'recursiveReadOnly: Enabled'],
+    );
+    assert.equal(created.length, 0);
+    await create(mounting('IfPossible'));
+    assert.deepEqual(statusOf().volumeMounts, [
+      { name: 'v', mountPath: '/v', readOnly: true, recursiveReadOnly: 'Disabled' },
+    ]);
+  });
+
+  it('pulls the image of a volume and mounts it read-only', async () => {
+    await create({
+      hostnameOverride: 'db.example.test',
+      volumes: [{ name: 'model', image: { reference: 'model:1' } }],
+      containers: [container('web', { volumeMounts: [{ name: 'model', mountPath: '/model', subPath: 'v1' }] })],
+    });
+    const { image, readOnly } = created[0]!.mounts[0]!;
+    assert.deepEqual([image, readOnly], [{ id: (await runtime.imageStatus('model:1'))?.id, subPath: 'v1' }, true]);
+    assert.match(files.get(pod().metadata.uid!)!.get('etc-hosts')!, /\tdb\.example\.test\n/);
+  });
+});
+
+describe('env files', () => {
+  it('takes the first quoted value of a key', () => {
+    const text = "# note\n\n  A='1' # one\nB='two\nA=lines'\r\nEMPTY=\nA='again'\nC='$(x) \\n'";
+    assert.deepEqual(
+      ['A', 'B', 'EMPTY', 'C', 'D'].map((key) => valueInEnvFile(text, key)),
+      ['1', 'two\nA=lines', '', '$(x) \\n', undefined],
+    );
+  });
+
+  it('names the line of a mistake and never its text', () => {
+    for (const line of ['A=secret', "A='secret", "A='x' secret", "A ='secret'", 'secret']) {
+      assert.throws(
+        () => valueInEnvFile(`\n${line}`, 'A'),
+        ({ message }: Error) => message.includes('line 2') && !message.includes('secret'),
+      );
+    }
+  });
+
+  it('reads only regular files of the volume, up to 1 MiB', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'env-'));
+    try {
+      const volume = join(root, 'volume');
+      await mkdir(join(volume, 'folder'), { recursive: true });
+      await Promise.all([writeFile(join(root, 'outside'), 'x'), writeFile(join(volume, 'env'), "\uFEFFA='1'")]);
+      await writeFile(join(volume, 'large'), Buffer.alloc(MIB + 1));
+      await Promise.all([symlink('env', join(volume, 'in')), symlink('../outside', join(volume, 'out'))]);
+      assert.equal(await readEnvFile(volume, 'in'), "A='1'");
+      assert.equal(await readEnvFile(volume, 'absent'), undefined);
+      await assert.rejects(readEnvFile(volume, 'out'), /out of the volume/);
+      await assert.rejects(readEnvFile(volume, 'folder'), /not a regular file/);
+      await assert.rejects(readEnvFile(volume, 'large'), /larger than 1 MiB/);
+    } finally {
+      await rm(root, { recursive: true });
+    }
+  });
+});
