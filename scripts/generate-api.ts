@@ -39,6 +39,7 @@ if (![META, UNSERVED].every((path) => existsSync(join(root, path)))) {
 /** What the packages lack: apiextensions, apiregistration, types with their own JSON encoding, and some subresources. */
 const supplement = JSON.parse(readFileSync(join(project, 'scripts/generate-api.d/supplement.json'), 'utf8')) as {
   schemas: Schemas;
+  goFields: Record<string, unknown>;
   resources: Resources;
 };
 
@@ -59,7 +60,7 @@ const structsOf = (home: GoPackage) =>
     .filter(({ name }) => !(name in supplement.schemas));
 
 const schemas: Schemas = { ...supplement.schemas };
-const goFields: Record<string, unknown> = {};
+const goFields: Record<string, unknown> = { ...supplement.goFields };
 const resources: Resources = {};
 const unknownGates = new Set<string>();
 for (const home of packages.values()) {

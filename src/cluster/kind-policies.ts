@@ -1,10 +1,9 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
 import { OLDEST_MINOR } from '../api/features/gates.js';
 import type { KubeObject } from '../api/object.js';
-import { loadData } from '../api/schema/data.js';
+import { builtInCompiler } from '../api/schema/built-in.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { schemaAt } from '../api/schema/releases.js';
-import type { OpenApiSchema } from '../api/schema/schema.js';
 import { GENERIC_LAYOUT, layoutOf, type Layout } from '../store/crdt/shape.js';
 import type { KindPolicies, KindPolicy } from '../store/kind-policy.js';
 import { CONFLICT_KIND } from '../store/replication/conflict-log.js';
@@ -95,7 +94,7 @@ function makePolicy(registry: Pick<KindRegistry, 'all'>, group: string, resource
  */
 function layoutFor(registry: Pick<KindRegistry, 'all'>, group: string, resource: string): Layout {
   const info = registry.all().find((one) => one.group === group && one.resource === resource);
-  const schemas = loadData('schemas') as Record<string, OpenApiSchema>;
+  const { schemas } = builtInCompiler();
   const named = (name: string) => schemaAt(OLDEST_MINOR, name, schemas[name]);
   const schema = info && named(info.schemaName);
   return schema ? layoutOf(schema, (ref) => named(ref.slice(ref.lastIndexOf('/') + 1))) : GENERIC_LAYOUT;

@@ -78,6 +78,9 @@ function everyField(type: Extract<OwnedType, { kind: 'struct' | 'map' }>, map: J
       if (field !== undefined) children[field.element] = everything(field.type, item);
     }
   }
+  if (type.kind === 'struct') {
+    for (const field of type.always) children[field.element] ??= everything(field.type, field.absent);
+  }
   return nodeOf(true, children) ?? EMPTY_SET;
 }
 

@@ -4,6 +4,7 @@
  */
 import { stringifyJson } from '../../base/json.js';
 import type { AnyNode, FieldNode, ListNode, ObjectNode, ScalarType, SchemaNode } from '../schema/schema.js';
+import { writtenZeroOf } from '../schema/zero-values.js';
 import { fieldElement, keyPrefixes, valueElement } from './path-element.js';
 import { isRecord } from '../../base/is-record.js';
 
@@ -28,6 +29,8 @@ export interface StructType {
   field(name: string): StructField | undefined;
   /** Whether the schema names the field, rather than taking any. */
   declares(name: string): boolean;
+  /** The fields that are never absent. */
+  readonly always: readonly StructField[];
 }
 
 export interface MapType {
@@ -63,20 +66,19 @@ export const LIST_LEAF: LeafType = Object.freeze({ kind: 'leaf', of: 'list' });
 export const MAP_LEAF: LeafType = Object.freeze({ kind: 'leaf', of: 'map' });
 export const DEDUCED_MAP: MapType = Object.freeze({ kind: 'map', values: DEDUCED });
 
-const EMPTY_LIST: readonly unknown[] = Object.freeze([]);
 const EMPTY_MAP = Object.freeze({});
-const ZEROS: Readonly<Partial<Record<ScalarType, unknown>>> = {
-  string: '',
-  boolean: false,
-  int32: 0,
-  int64: 0,
-  number: 0,
-};
 
 class CompiledStruct implements StructType {
   readonly kind = 'struct';
   readonly #fields = new Map<string, StructField>();
+  #always: readonly StructField[] | undefined;
   constructor(private readonly node: ObjectNode) {}
+
+  get always(): readonly StructField[] {
+    return (this.#always ??= [...this.node.fields.values()]
+      .filter((field) => writtenZeroOf(field) !== undefined)
+      .flatMap(({ name }) => this.field(name) ?? []));
+  }
 
   declares(name: string): boolean {
     return this.node.fields.has(name);
@@ -95,19 +97,9 @@ class CompiledStruct implements StructType {
   }
 }
 
-function absentOf({ go, node }: FieldNode): unknown {
-  if (node.kind === 'object') return go.pointer && go.omitEmpty ? undefined : EMPTY_MAP;
-  if (go.omitEmpty) return undefined;
-  switch (node.kind) {
-    case 'list':
-      return EMPTY_LIST;
-    case 'map':
-      return EMPTY_MAP;
-    case 'scalar':
-      return go.pointer ? null : (ZEROS[node.type] ?? null);
-    case 'any':
-      return null;
-  }
+function absentOf(field: FieldNode): unknown {
+  const zero = writtenZeroOf(field);
+  return zero !== undefined && field.node.kind === 'object' ? EMPTY_MAP : zero;
 }
 
 function fieldType({ node, listType, listMapKeys, atomicMap }: FieldNode): OwnedType {

@@ -196,8 +196,9 @@ export function applyConfiguration<T extends object>(
   const mine = difference(set, NEVER_OWNED);
   const same = last !== undefined && last.apiVersion === by.apiVersion && sameSet(setOf(last), mine);
   const { changed, removed } = comparisons.at(by.apiVersion) ?? NO_CHANGES;
-  const still = same && isEmptySet(changed) && isEmptySet(removed);
-  if (!isEmptySet(mine)) entries.push(still ? last : entryOf(by, mine, now));
+  // The time is that of the last change of a value: an apply that only comes to share fields has none.
+  const still = isEmptySet(changed) && isEmptySet(removed);
+  if (!isEmptySet(mine)) entries.push(still && same ? last : entryOf(by, mine, still ? last?.time : now));
   return { ok: true, object, managers: sortEntries(entries) };
 }
 

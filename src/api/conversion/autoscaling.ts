@@ -191,10 +191,9 @@ export function autoscalerFromV1(object: KubeObject): KubeObject {
   const all = [...others, ...(percentage === undefined ? [] : [cpu])];
   const { currentCPUUtilizationPercentage: now, ...observed } = status ?? {};
   const nowCpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: now } } };
-  const currents = [
-    ...listOf(current).map((entry) => fromOld(entry, 'current')),
-    ...(now === undefined ? [] : [nowCpu]),
-  ];
+  // Unlike that of the spec, this annotation has the CPU as well.
+  const noted = listOf(current).map((entry) => fromOld(entry, 'current'));
+  const currents = noted.length > 0 || now === undefined ? noted : [nowCpu];
   const result = {
     ...rest,
     apiVersion: 'autoscaling/v2',
@@ -230,12 +229,11 @@ export function autoscalerToV1(stored: KubeObject): KubeObject {
   const others = metrics.filter((metric) => metric !== cpu);
   const { currentMetrics = [], conditions = [], ...observed } = status ?? { desiredReplicas: 0 };
   const cpuNow = currentMetrics.find(isCpuStatus);
-  const othersNow = currentMetrics.filter((metric) => metric !== cpuNow);
   const annotations = compact({
     ...metadata.annotations,
     [METRICS]: others.length > 0 ? JSON.stringify(others.map(toOldSpec)) : undefined,
     [BEHAVIOR]: behavior === undefined ? undefined : JSON.stringify(behavior),
-    [CURRENT]: othersNow.length > 0 ? JSON.stringify(othersNow.map(toOldStatus)) : undefined,
+    [CURRENT]: currentMetrics.length > 0 ? JSON.stringify(currentMetrics.map(toOldStatus)) : undefined,
     [CONDITIONS]: conditions.length > 0 ? JSON.stringify(conditions) : undefined,
   });
   return {

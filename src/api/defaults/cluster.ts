@@ -27,12 +27,17 @@ import { defaultClaimSpec, defaultVolumeSources, roundResources } from './pod.js
 
 const RBAC = 'rbac.authorization.k8s.io';
 
-export function defaultNamespace({ metadata }: Namespace): void {
+export function defaultNamespace({ metadata, status }: Namespace): void {
+  if (status !== undefined) status.phase ??= 'Active';
   const name = metadata?.name;
   if (metadata !== undefined && name) metadata.labels = { ...metadata.labels, 'kubernetes.io/metadata.name': name };
 }
 
-export function defaultNode({ status }: Node): void {
+export function defaultNode({ spec, status }: Node): void {
+  // As with the addresses of a pod, the single value wins.
+  const first = spec?.podCIDRs?.[0];
+  if (spec?.podCIDR && spec.podCIDR !== first) spec.podCIDRs = [spec.podCIDR];
+  else if (spec && first) spec.podCIDR = first;
   if (status?.allocatable === undefined && status?.capacity !== undefined) status.allocatable = { ...status.capacity };
   roundResources(status?.capacity);
   roundResources(status?.allocatable);
@@ -117,9 +122,11 @@ export function defaultNetworkPolicy(policy: NetworkPolicy): void {
   }
 }
 
-export function defaultHpaV1({ spec }: HpaV1): void {
+export function defaultHpaV1({ metadata, spec }: HpaV1): void {
   if (spec === undefined) return;
   spec.minReplicas ??= 1;
+  const hasOtherMetrics = metadata.annotations?.['autoscaling.alpha.kubernetes.io/metrics'] !== undefined;
+  if (!hasOtherMetrics) spec.targetCPUUtilizationPercentage ??= 80;
 }
 
 export function defaultHpa({ spec }: HorizontalPodAutoscaler): void {

@@ -13,6 +13,7 @@ import type {
   ResourceRequirements,
   Volume,
 } from '../types/core-v1.js';
+import { isRepositoryName } from '../image-reference.js';
 import { parseQuantity, Quantity } from '../quantity.js';
 
 /** File mode 0644 of projected files. */
@@ -22,8 +23,8 @@ const DEFAULT_MODE = 0o644;
 export function pullPolicyOf(image: string): 'Always' | 'IfNotPresent' {
   // A template may leave the image to whatever completes it.
   if (image === '' || image.includes('@')) return 'IfNotPresent';
-  const tag = /:([^/:]+)$/.exec(image)?.[1];
-  return tag === undefined || tag === 'latest' ? 'Always' : 'IfNotPresent';
+  // Any other tag is no part of a name. Upstream treats a reference that it cannot parse like one with such a tag.
+  return isRepositoryName(image.replace(/:latest$/, '')) ? 'Always' : 'IfNotPresent';
 }
 
 function defaultHttpGet(action: HTTPGetAction | undefined): void {
@@ -181,11 +182,20 @@ function hostPorts(ports: readonly ContainerPort[] | undefined): void {
   for (const port of ports ?? []) port.hostPort ||= port.containerPort;
 }
 
+/** `podIP` is the first of `podIPs`, and wins where they differ: older clients know only that one. */
+function defaultPodIps({ status }: Pod): void {
+  const first = status?.podIPs?.[0]?.ip;
+  if (status?.podIP && status.podIP !== first) status.podIPs = [{ ip: status.podIP }];
+  else if (status && first) status.podIP = first;
+}
+
 /** Defaults that only pods have, not templates. */
 export function defaultPod(pod: Pod): void {
   const spec = (pod.spec ??= { containers: [] });
   defaultPodSpec(spec);
   spec.enableServiceLinks ??= true;
+  if ((spec.terminationGracePeriodSeconds ?? 0) < 0) spec.terminationGracePeriodSeconds = 1;
+  defaultPodIps(pod);
   for (const container of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
     requestsFromLimits(container.resources);
     if (spec.hostNetwork === true) hostPorts(container.ports);

@@ -5,6 +5,7 @@ import type { PodTemplate, ReplicationController } from '../types/core-v1.js';
 import { defaultClaimSpec, defaultPodTemplate } from './pod.js';
 
 const MAX_INT32 = 2147483647;
+export const TEMPLATE_GENERATION = 'deprecated.daemonset.template.generation';
 
 export function defaultDeployment(deployment: Deployment): void {
   const { spec } = deployment;
@@ -68,6 +69,7 @@ export function defaultStatefulSet(set: StatefulSet): void {
 }
 
 export function defaultDaemonSet(set: DaemonSet): void {
+  set.metadata.annotations = { [TEMPLATE_GENERATION]: '0', ...set.metadata.annotations };
   const { spec } = set;
   if (spec === undefined) return;
   const strategy = (spec.updateStrategy ??= {});
@@ -89,7 +91,8 @@ export function defaultJob(job: Job): void {
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : MAX_INT32;
   const labels = spec.template?.metadata?.labels;
   if (labels !== undefined && Object.keys(job.metadata?.labels ?? {}).length === 0) {
-    (job.metadata ??= {}).labels = { ...labels };
+    // The same map, as upstream: the labels that are generated for the pods then become the Job's too.
+    (job.metadata ??= {}).labels = labels;
   }
   spec.completionMode ??= 'NonIndexed';
   spec.suspend ??= false;

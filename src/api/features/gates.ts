@@ -78,7 +78,7 @@ export const FEATURE_GATES = {
   ),
 
   ClusterTrustBundleProjection: off('core.v1.VolumeProjection.clusterTrustBundle'),
-  ContainerStopSignals: off('core.v1.Lifecycle.stopSignal', 'core.v1.ContainerStatus.stopSignal'),
+  ContainerStopSignals: off('core.v1.Lifecycle.stopSignal'),
   CoordinatedLeaderElection: off('coordination.v1.LeaseSpec.strategy', 'coordination.v1.LeaseSpec.preferredHolder'),
   /** The whole reference is dropped: see `strategy/claims.ts`. */
   CrossNamespaceVolumeDataSource: off(),

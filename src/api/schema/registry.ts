@@ -6,10 +6,11 @@ import { builtInView, type StorageView } from '../conversion/conversion.js';
 import type { CustomResourceRules } from '../customresources/rules.js';
 import { NEWEST_MINOR, ServedRelease, type Features } from '../features/gates.js';
 import { apiVersionOf, type ResourceRef } from '../resource.js';
+import { builtInCompiler } from './built-in.js';
 import { loadData } from './data.js';
 import { CATEGORIES, SHORT_NAMES } from './discovery-names.js';
 import { addedIn } from './releases.js';
-import { type GoFieldsTable, type ObjectNode, type OpenApiSchema, type SchemaNode, SchemaCompiler } from './schema.js';
+import type { ObjectNode, OpenApiSchema, SchemaCompiler, SchemaNode } from './schema.js';
 
 /** A kind and its schema, with or without a resource of its own (`Scale`, `Eviction`, `DeleteOptions` have none). */
 export interface KindInfo {
@@ -117,12 +118,11 @@ export class KindRegistry {
 
   private constructor(readonly compiler: SchemaCompiler) {}
 
-  /** Reads the built-in kinds from disk (about 20 ms). Each call makes an independent registry. */
+  /** Has the built-in kinds. Each call makes an independent registry. */
   static load(): KindRegistry {
-    const schemas = loadData('schemas') as Record<string, OpenApiSchema>;
     const resources = loadData('resources') as Record<string, Record<string, RawResource>>;
-    const registry = new KindRegistry(new SchemaCompiler(schemas, loadData('go-fields') as GoFieldsTable));
-    registry.#indexSchemas(schemas);
+    const registry = new KindRegistry(builtInCompiler());
+    registry.#indexSchemas(registry.compiler.schemas);
     for (const [groupVersion, entries] of Object.entries(resources)) registry.#addBuiltIn(groupVersion, entries);
     for (const { group } of registry.all()) registry.#builtInGroups.add(group);
     return registry;

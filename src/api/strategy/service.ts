@@ -2,8 +2,8 @@
 import type { Service, ServiceSpec } from '../types/core-v1.js';
 
 const needsClusterIp = ({ type }: ServiceSpec) => type !== 'ExternalName';
-const needsNodePort = ({ type, allocateLoadBalancerNodePorts }: ServiceSpec) =>
-  type === 'NodePort' || (type === 'LoadBalancer' && allocateLoadBalancerNodePorts !== false);
+/** `allocateLoadBalancerNodePorts: false` stops new allocations only: ports that a Service has stay until a client removes them. */
+const needsNodePort = ({ type }: ServiceSpec) => type === 'NodePort' || type === 'LoadBalancer';
 const needsHealthCheckPort = ({ type, externalTrafficPolicy }: ServiceSpec) =>
   type === 'LoadBalancer' && externalTrafficPolicy === 'Local';
 
@@ -35,7 +35,9 @@ function keepAllocated(spec: ServiceSpec, old: ServiceSpec): void {
     if ((spec.ipFamilies ?? []).length === 0 && old.ipFamilies !== undefined) spec.ipFamilies = [...old.ipFamilies];
     if (spec.ipFamilyPolicy === undefined && old.ipFamilyPolicy !== undefined) spec.ipFamilyPolicy = old.ipFamilyPolicy;
   }
-  if (needsNodePort(old) && needsNodePort(spec)) {
+  const allocates = (of: ServiceSpec) =>
+    of.type === 'NodePort' || (needsNodePort(of) && of.allocateLoadBalancerNodePorts !== false);
+  if (allocates(old) && allocates(spec)) {
     const used = new Set((spec.ports ?? []).map((port) => `${port.protocol}/${port.nodePort ?? 0}`));
     const oldPorts = new Map(old.ports?.toReversed().map((port) => [`${port.protocol}/${port.port}`, port]));
     for (const port of spec.ports ?? []) {

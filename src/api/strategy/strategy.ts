@@ -5,6 +5,7 @@
 import { rfc3339 } from '../../base/clock.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
+import { sameInGo } from '../schema/zero-values.js';
 import type { PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
 import type { APIService } from '../types/apiregistration-v1.js';
 import type { Job } from '../types/batch-v1.js';
@@ -139,6 +140,7 @@ function selectOwnPods(job: Job, uid: string, name: string): void {
   const { spec } = job;
   if (spec?.template === undefined || spec.manualSelector === true) return;
   const metadata = (spec.template.metadata ??= {});
+  const inherits = job.metadata.labels === metadata.labels;
   metadata.labels = {
     ...metadata.labels,
     'controller-uid': uid,
@@ -146,6 +148,7 @@ function selectOwnPods(job: Job, uid: string, name: string): void {
     'batch.kubernetes.io/controller-uid': uid,
     'batch.kubernetes.io/job-name': name,
   };
+  if (inherits) job.metadata.labels = { ...metadata.labels };
   spec.selector ??= { matchLabels: { 'batch.kubernetes.io/controller-uid': uid } };
 }
 
@@ -190,7 +193,6 @@ export function prepareForCreate<T extends KubeObject>(info: ResourceInfo, objec
     metadata.name = generatedName(metadata.generateName, context.nameSuffix);
   }
   if (hasGeneration(info)) metadata.generation = 1;
-  else delete metadata.generation;
   if (hasStatus(info) && !STATUS_KEPT_ON_CREATE.has(keyOf(info))) {
     const status = initialStatus(info, object, context.nowMs);
     if (status === undefined) delete object.status;
@@ -207,7 +209,6 @@ function keepSystemFields(metadata: KubeObject['metadata'], old: KubeObject['met
   metadata.creationTimestamp ??= old.creationTimestamp ?? '';
   if (metadata.creationTimestamp === '') delete metadata.creationTimestamp;
   if (metadata.uid === undefined && old.uid !== undefined) metadata.uid = old.uid;
-  if (metadata.generateName === undefined && old.generateName !== undefined) metadata.generateName = old.generateName;
   keep(metadata, old, 'generation');
   keep(metadata, old, 'deletionTimestamp');
   keep(metadata, old, 'deletionGracePeriodSeconds');
@@ -225,7 +226,10 @@ function desired(object: KubeObject): Record<string, unknown> {
 }
 
 function asksForMore(info: ResourceInfo, object: KubeObject, old: KubeObject): boolean {
-  if (!semanticEqual(desired(object), desired(old))) return true;
+  // Nothing that may change in one is asked for.
+  if (keyOf(info) === 'scheduling.k8s.io/PriorityClass') return false;
+  const [now, before] = [desired(object), desired(old)];
+  if (!(info.custom ? semanticEqual(now, before) : sameInGo(info.schema, now, before))) return true;
   // A custom resource without the subresource has no status in this sense: it is a field like others.
   if (info.custom && !hasStatus(info) && !semanticEqual(object.status, old.status)) return true;
   const annotated = keyOf(info) === 'apps/Deployment';
@@ -342,7 +346,8 @@ export function prepareForUpdate(
   if (subresource === 'status') return prepareStatusUpdate(info, object, old);
   if (subresource !== '') return prepareOtherUpdate(subresource, object, old);
   const result = prepareWholeUpdate(info, object, old);
-  if (hasGeneration(info) && asksForMore(info, result, old)) {
+  // A CSIDriver has no generation until its first change.
+  if ((hasGeneration(info) || keyOf(info) === 'storage.k8s.io/CSIDriver') && asksForMore(info, result, old)) {
     result.metadata.generation = (old.metadata.generation ?? 0) + 1;
   }
   return result;

@@ -1,9 +1,11 @@
 /**
- * Whether pod templates ask for the same pods. Absent and empty are one, and so are a default that is written out and one that is not:
+ * Whether pod templates ask for the same pods. Absent and empty are one, and so are a default or zero value that is written out and one that is not:
  * a release that fills in more defaults than the one before must not roll out everything that its users apply again.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { defaultPodTemplate } from '../../api/defaults/pod.js';
+import { builtInCompiler } from '../../api/schema/built-in.js';
+import { completed } from '../../api/schema/zero-values.js';
 import type { PodTemplateSpec } from '../../api/types/core-v1.js';
 
 /** Without nulls, empty lists and key order: what Kubernetes takes as equal. */
@@ -34,7 +36,8 @@ function meaning(template: PodTemplateSpec, ignoredLabel: string): unknown {
   defaultPodTemplate(copy);
   const { labels, ...metadata } = copy.metadata ?? {};
   const { [ignoredLabel]: _, ...others } = labels ?? {};
-  return normal({ ...copy, metadata: { ...metadata, labels: others } });
+  const schema = builtInCompiler().named('io.k8s.api.core.v1.PodTemplateSpec');
+  return normal(completed(schema, { ...copy, metadata: { ...metadata, labels: others } }));
 }
 
 /** @param ignoredLabel What a controller adds to the template. */

@@ -74,7 +74,13 @@ export class TokenRequests {
       ...request,
       apiVersion: 'authentication.k8s.io/v1',
       kind: 'TokenRequest',
-      metadata: { ...request.metadata, name, namespace, creationTimestamp: rfc3339(nowMs) },
+      metadata: {
+        ...request.metadata,
+        name,
+        namespace,
+        uid: account.metadata.uid ?? '',
+        creationTimestamp: rfc3339(nowMs),
+      },
       spec: { ...spec, audiences, expirationSeconds: asked },
     };
     delete checked.status;

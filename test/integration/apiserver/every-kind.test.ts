@@ -4,6 +4,7 @@ import { decodeProtobufBody } from '../../../src/api/protobuf/decode.js';
 import { encodeProtobuf } from '../../../src/api/protobuf/encode.js';
 import { KindRegistry, type ResourceInfo } from '../../../src/api/schema/registry.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
+import { withZeroValues } from '../../../src/api/schema/zero-values.js';
 import { FIXTURES, type KindFixture } from './kind-fixtures.js';
 
 // The kinds' shapes are all different.
@@ -123,8 +124,8 @@ describe('every kind', function () {
         const status = { ...present.status, ...fixture.status };
         const written = await call('PUT', `${item}/status`, { ...present, status });
         assert.equal(written.code, 200, written.text);
-        for (const [field, value] of Object.entries(fixture.status ?? {})) {
-          assert.deepEqual(written.body.status[field], value, field);
+        for (const field of Object.keys(fixture.status ?? {})) {
+          assert.deepEqual(written.body.status[field], withZeroValues({ ...present, status }).status[field], field);
         }
         // What was asked for is not touched by the status, and the other way round.
         const { metadata: _a, status: _b, ...asked } = written.body;

@@ -60,7 +60,7 @@ describe('service account tokens over HTTP', function () {
   it('issues a token for the API that names the account', async () => {
     const made = await account('plain');
     const { body } = await request('plain');
-    assert.deepEqual(body.spec, { audiences: [ISSUER], expirationSeconds: 3600 });
+    assert.deepEqual(body.spec, { audiences: [ISSUER], boundObjectRef: null, expirationSeconds: 3600 });
     const claims = claimsOf(body.status?.token ?? '');
     assert.equal(claims['sub'], 'system:serviceaccount:default:plain');
     assert.equal(claims['iss'], ISSUER);

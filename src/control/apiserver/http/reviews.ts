@@ -3,7 +3,8 @@
  * must be allowed: `system:basic-user` lets everybody who is authenticated ask about themselves.
  */
 import { DEFAULT_BODY_LIMITS, parseBody } from '../../../api/body.js';
-import { badRequest, methodNotAllowed } from '../../../api/errors.js';
+import { parseLabelSelector } from '../../../api/selectors/label.js';
+import { ApiError, badRequest, methodNotAllowed } from '../../../api/errors.js';
 import { decodeObject } from '../../../api/schema/decode.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
 import { apiVersionOf } from '../../../api/resource.js';
@@ -72,6 +73,26 @@ function accessStatus(authorizer: Authorizer, attributes: AuthorizationAttribute
     ...(decision === 'deny' ? { denied: true } : {}),
     ...(reason === '' ? {} : { reason }),
   };
+}
+
+/** A selector only narrows a request, so one that cannot be parsed is ignored. The answer says so. */
+function selectorError({ resourceAttributes }: ReviewSpec) {
+  const { fieldSelector, labelSelector } = resourceAttributes ?? {};
+  const errors = Object.entries({
+    fieldSelector: fieldSelector?.rawSelector && requirementsOf(fieldSelector.rawSelector) === undefined,
+    labelSelector: labelSelector?.rawSelector && !isLabelSelector(labelSelector.rawSelector),
+  }).flatMap(([field, fails]) => (fails ? `spec.resourceAttributes.${field} ignored due to parse error` : []));
+  return errors.length === 0 ? {} : { evaluationError: errors.join('; ') };
+}
+
+function isLabelSelector(text: string): boolean {
+  try {
+    parseLabelSelector(text);
+    return true;
+  } catch (error) {
+    if (error instanceof ApiError) return false;
+    throw error;
+  }
 }
 
 const filled = <T>(name: string, list: readonly T[] | undefined) => (list && list.length > 0 ? { [name]: list } : {});
@@ -143,7 +164,7 @@ function readReview({ request, info, query, path, body }: ResourceRequest): Revi
       throw badRequest('the namespace of the provided object does not match the namespace sent on the request');
     }
     metadata.namespace = path.namespace;
-  }
+  } else delete metadata.namespace;
   return { metadata, spec: (object.spec ?? {}) as ReviewSpec };
 }
 
@@ -165,11 +186,11 @@ export async function handleReview(
       status = { userInfo: userDocument(user) };
       break;
     case 'SelfSubjectAccessReview':
-      status = accessStatus(authorizer, attributesOf(user, spec));
+      status = { ...accessStatus(authorizer, attributesOf(user, spec)), ...selectorError(spec) };
       break;
     case 'SubjectAccessReview':
     case 'LocalSubjectAccessReview':
-      status = accessStatus(authorizer, attributesOf(subjectOf(spec), spec));
+      status = { ...accessStatus(authorizer, attributesOf(subjectOf(spec), spec)), ...selectorError(spec) };
       break;
     case 'TokenReview':
       status = await tokenStatus(authenticator, spec);

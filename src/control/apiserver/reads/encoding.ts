@@ -1,4 +1,5 @@
 /** JSON bytes of stored objects, shared by the gets and watches of a moment. */
+import { withZeroValues } from '../../../api/schema/zero-values.js';
 import { jsonTextOf } from '../../../store/object-text.js';
 import { RecentEncodings } from './recent-encodings.js';
 
@@ -6,12 +7,14 @@ export type WatchEventType = 'ADDED' | 'MODIFIED' | 'DELETED';
 
 const recent = new RecentEncodings();
 
+const textOf = (object: object) => jsonTextOf(withZeroValues(object));
+
 /** The object's JSON. */
-export const encodeObject = (object: object): Buffer => recent.of('', object, () => Buffer.from(jsonTextOf(object)));
+export const encodeObject = (object: object): Buffer => recent.of('', object, () => Buffer.from(textOf(object)));
 
 /** One line of a watch: `{"type":"ADDED","object":{…}}`. */
 export const encodeWatchFrame = (type: string, object: object): Buffer =>
-  recent.of(type, object, () => Buffer.from(`{"type":"${type}","object":${jsonTextOf(object)}}\n`));
+  recent.of(type, object, () => Buffer.from(`{"type":"${type}","object":${textOf(object)}}\n`));
 
 /** Characters of a list that are made in one go. */
 const PIECE_CHARS = 64 * 1024;
@@ -24,7 +27,7 @@ export function* encodeList(head: object, items: Iterable<object>): Generator<Bu
   let text = `${JSON.stringify(head).slice(0, -1)},"items":[`;
   let separator = '';
   for (const item of items) {
-    text += separator + jsonTextOf(item);
+    text += separator + textOf(item);
     separator = ',';
     if (text.length < PIECE_CHARS) continue;
     yield Buffer.from(text);

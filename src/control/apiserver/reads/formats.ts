@@ -1,6 +1,7 @@
 /** The formats of answers: what clients can be given, and how it is encoded. */
 import { stringify } from 'yaml';
 import { PROTOBUF_MEDIA_TYPE } from '../../../api/body.js';
+import { withZeroValues } from '../../../api/schema/zero-values.js';
 import * as json from './encoding.js';
 import * as protobuf from './protobuf-encoding.js';
 
@@ -30,8 +31,8 @@ export const FORMATS: Readonly<Record<Format, Encoding>> = {
   },
   yaml: {
     contentType: 'application/yaml',
-    object: toYaml,
-    list: (head, items) => [toYaml({ ...head, items: [...items] })],
+    object: (object) => toYaml(withZeroValues(object)),
+    list: (head, items) => [toYaml({ ...head, items: [...items].map(withZeroValues) })],
     watch: undefined,
   },
   protobuf: {

@@ -137,9 +137,10 @@ const ACCESS: Readonly<Record<string, string>> = {
 };
 const accessText = (modes: readonly string[] | undefined) =>
   (modes ?? []).map((mode) => ownValue(ACCESS, mode) ?? mode).join(',');
-function eventSource({ source, reportingComponent }: core.Event): string {
+function eventSource({ source, reportingComponent, reportingInstance }: core.Event): string {
   const component = source?.component || reportingComponent || '';
-  return source?.host ? `${component}, ${source.host}` : component;
+  const instance = source?.host || reportingInstance;
+  return instance ? `${component}, ${instance}` : component;
 }
 const lastSeen = (event: core.Event, nowMs: number) =>
   sinceText(event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? event.firstTimestamp, nowMs);
@@ -197,7 +198,7 @@ const EVENT: readonly Column[] = [
   col<core.Event>('Message', ({ message }) => (message ?? '').trim()),
   col('First Seen', firstSeen, wide),
   col<core.Event>('Count', (event) => event.series?.count ?? event.count ?? 1, wide),
-  col<KubeObject>('Name', ({ metadata }) => metadata.name ?? '', wide),
+  col<KubeObject>('Name', ({ metadata }) => metadata.name ?? '', { ...wide, format: 'name' }),
 ];
 
 const AUTOSCALER: readonly Column[] = [
@@ -206,8 +207,8 @@ const AUTOSCALER: readonly Column[] = [
   ),
   col('Targets', metricsText),
   col<autoscaling.HorizontalPodAutoscaler>('MinPods', ({ spec }) => String(spec?.minReplicas ?? '<unset>')),
-  col<autoscaling.HorizontalPodAutoscaler>('MaxPods', ({ spec }) => count(spec?.maxReplicas), int),
-  col<autoscaling.HorizontalPodAutoscaler>('Replicas', ({ status }) => count(status?.currentReplicas), int),
+  col<autoscaling.HorizontalPodAutoscaler>('MaxPods', ({ spec }) => count(spec?.maxReplicas)),
+  col<autoscaling.HorizontalPodAutoscaler>('Replicas', ({ status }) => count(status?.currentReplicas)),
   AGE,
 ];
 
@@ -252,8 +253,8 @@ export const COLUMNS: Readonly<Record<string, readonly Column[]>> = {
   ],
   'apps/deployments': [
     col<apps.Deployment>('Ready', ({ spec, status }) => `${count(status?.readyReplicas)}/${count(spec?.replicas)}`),
-    col<apps.Deployment>('Up-to-date', ({ status }) => count(status?.updatedReplicas), int),
-    col<apps.Deployment>('Available', ({ status }) => count(status?.availableReplicas), int),
+    col<apps.Deployment>('Up-to-date', ({ status }) => count(status?.updatedReplicas)),
+    col<apps.Deployment>('Available', ({ status }) => count(status?.availableReplicas)),
     AGE,
     ...CONTAINERS,
     SELECTOR,
@@ -329,16 +330,15 @@ export const COLUMNS: Readonly<Record<string, readonly Column[]>> = {
     col<core.ConfigMap>(
       'Data',
       ({ data, binaryData }) => Object.keys(data ?? {}).length + Object.keys(binaryData ?? {}).length,
-      int,
     ),
     AGE,
   ],
   '/secrets': [
     col<core.Secret>('Type', ({ type }) => type ?? ''),
-    col<core.Secret>('Data', ({ data }) => Object.keys(data ?? {}).length, int),
+    col<core.Secret>('Data', ({ data }) => Object.keys(data ?? {}).length),
     AGE,
   ],
-  '/serviceaccounts': [col<core.ServiceAccount>('Secrets', ({ secrets }) => secrets?.length ?? 0, int), AGE],
+  '/serviceaccounts': [col<core.ServiceAccount>('Secrets', ({ secrets }) => secrets?.length ?? 0), AGE],
   '/events': EVENT,
   'events.k8s.io/events': through(asCoreEvent, EVENT),
   'coordination.k8s.io/leases': [col<coordination.Lease>('Holder', ({ spec }) => spec?.holderIdentity ?? ''), AGE],

@@ -16,7 +16,7 @@ import type * as storage from '../../../api/types/storage-v1.js';
 import { AGE, col, type Column, humanDuration, int, labelsText, orNone, selectorText, wide } from './cells.js';
 
 const bool = { type: 'boolean' } as const;
-const CREATED = col<KubeObject>('Created At', ({ metadata }) => metadata.creationTimestamp ?? '');
+const CREATED = col<KubeObject>('Created At', ({ metadata }) => metadata.creationTimestamp ?? '', { type: 'date' });
 
 /** The columns of another view's kind. */
 export const through = (convert: (object: KubeObject) => KubeObject, columns: readonly Column[]): readonly Column[] =>
@@ -81,7 +81,7 @@ interface PodMetrics {
 const total = (amounts: readonly string[]) =>
   amounts.reduce((sum, amount) => sum.add(parseQuantity(amount)), Quantity.ZERO).toString();
 
-const limitText = (value: number | undefined) => (value === undefined ? '<none>' : String(value));
+const limitText = (value: number | undefined) => value ?? '<none>';
 const queuing = ({ spec }: flowcontrol.PriorityLevelConfiguration) => spec?.limited?.limitResponse?.queuing;
 
 function availability({ status }: apiregistration.APIService): string {
@@ -233,7 +233,7 @@ export const CONFIGURATION_COLUMNS: Readonly<Record<string, readonly Column[]>> 
     col<storage.StorageClass>('Provisioner', ({ provisioner }) => provisioner),
     col<storage.StorageClass>('ReclaimPolicy', ({ reclaimPolicy }) => reclaimPolicy ?? 'Delete'),
     col<storage.StorageClass>('VolumeBindingMode', ({ volumeBindingMode }) => volumeBindingMode ?? 'Immediate'),
-    col<storage.StorageClass>('AllowVolumeExpansion', (object) => String(object.allowVolumeExpansion ?? false)),
+    col<storage.StorageClass>('AllowVolumeExpansion', (object) => object.allowVolumeExpansion ?? false),
     AGE,
   ],
   'storage.k8s.io/volumeattachments': [

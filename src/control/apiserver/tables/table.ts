@@ -1,6 +1,7 @@
 /** Server-side tables (`meta.k8s.io/v1 Table`): what `kubectl get` prints. */
 import type { KubeObject } from '../../../api/object.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
+import { withZeroValues } from '../../../api/schema/zero-values.js';
 import { COLUMNS } from './columns.js';
 import { storageClassName } from './configuration-columns.js';
 import { ageOf, sinceText, type Cell, type Column } from './cells.js';
@@ -33,8 +34,8 @@ function definitionOf({ name, type, priority, format, description }: Column) {
 }
 
 function embedded(object: KubeObject, { includeObject, metaVersion }: TableOptions): object {
-  if (includeObject === 'None') return {};
-  return { object: includeObject === 'Object' ? object : partialOf(object, metaVersion) };
+  if (includeObject === 'None') return { object: null };
+  return { object: includeObject === 'Object' ? withZeroValues(object) : partialOf(object, metaVersion) };
 }
 
 /** A custom resource's columns come from its definition. */

@@ -8,6 +8,7 @@ import type { AuthorizerCheck, AuthorizerFunction } from '../../../api/cel/libra
 import { policyValues, type PolicyRequest } from '../../../api/cel/policies.js';
 import { ApiError, forbidden, internalError } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
+import { withZeroValues } from '../../../api/schema/zero-values.js';
 import { applyJsonPatch } from '../../../api/patch/json.js';
 import { evaluateConditions } from '../../../security/admission/policy/match-conditions.js';
 import {
@@ -107,7 +108,7 @@ export class Mutation {
     const { object } = subject;
     if (verdict.patch === undefined || object === undefined) return subject;
     const patched = await this.patched(hook, subject, named, verdict.patch, settle);
-    if (sameJson(patched, object)) return subject;
+    if (sameJson(withZeroValues(patched), withZeroValues(object))) return subject;
     this.changes++;
     asked.seen = this.changes;
     return { ...subject, object: patched };
@@ -122,7 +123,7 @@ export class Mutation {
     settle: Settle,
   ): Promise<KubeObject> {
     try {
-      const made = applyJsonPatch(object, patch) as KubeObject;
+      const made = applyJsonPatch(object && withZeroValues(object), patch) as KubeObject;
       return settle(await this.dispatcher.inVersion(made, as, subject));
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;

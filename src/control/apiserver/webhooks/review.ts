@@ -2,6 +2,7 @@
 import { parseJson } from '../../../base/json.js';
 import { ApiError, badRequest, internalError, type Status, type StatusReason } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
+import { withZeroValues } from '../../../api/schema/zero-values.js';
 import type { MatchedRequest, ResourceVersion } from '../../../security/admission/policy/matching.js';
 import type { UserInfo } from '../../../security/authn/user.js';
 import type { WriteReply } from '../../../store/object-store.js';
@@ -64,8 +65,8 @@ export function requestOf(subject: AdmissionSubject, named: NamedSubject, uid: s
       groups: user.groups,
       ...(user.extra === undefined ? {} : { extra: user.extra }),
     },
-    object: named.object ?? null,
-    oldObject: named.oldObject ?? null,
+    object: named.object ? withZeroValues(named.object) : null,
+    oldObject: named.oldObject ? withZeroValues(named.oldObject) : null,
     dryRun,
     options,
   };

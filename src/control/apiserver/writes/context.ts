@@ -49,6 +49,10 @@ export const keyOf = (info: ResourceInfo, namespace: string, name: string): Obje
   name,
 });
 
+/** The answer to a dry run: a built-in kind that is stored in another version comes back with that version's defaults. */
+export const asIfStored = ({ view, custom }: ResourceInfo, object: KubeObject): KubeObject =>
+  view && !custom ? view.fromStorage(view.toStorage(object)) : object;
+
 export function attributesOf(
   { request, info, effects }: WriteContext,
   operation: AdmissionAttributes['operation'],

@@ -5,11 +5,12 @@ import type { Managers } from '../../../api/apply/managers.js';
 import type { KubeObject } from '../../../api/object.js';
 import { warningsFor } from '../../../api/warnings/warnings.js';
 import { applyDefaults } from '../../../api/defaults/defaults.js';
+import { deriveFields } from '../../../api/strategy/derived-fields.js';
 import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { generatedName, prepareForCreate } from '../../../api/strategy/strategy.js';
 import { validateCreate } from '../../../api/validation/validate.js';
 import { beforeValidation } from './before-validation.js';
-import { attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
+import { asIfStored, attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
 import { managersOfNew, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
 import { ensureSystemNamespace } from './system-namespaces.js';
@@ -54,6 +55,9 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
     throw badRequest('resourceVersion should not be set on objects to be created');
   }
   delete sent.metadata.resourceVersion;
+  // Before the fields get their owners.
+  delete sent.metadata.deletionTimestamp;
+  delete sent.metadata.deletionGracePeriodSeconds;
   context.warnings.push(...heldBackWarnings(info, sent));
   applyDefaults(info, sent);
   const owners = managers ?? managersOfNew(context, sent);
@@ -67,6 +71,7 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
     uid: agreed?.metadata.uid ?? uuid(deps.random),
     nameSuffix: chooseSuffix(context, object),
   });
+  deriveFields(info, object, undefined, transaction.nowMs);
   const name = object.metadata.name ?? '';
   const attributes = attributesOf(context, 'CREATE', name, object, undefined);
   ensureSystemNamespace(context);
@@ -82,7 +87,7 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   context.warnings.push(...warningsFor(info, object));
   const key = keyOf(info, request.namespace, name);
   if (transaction.get(key)) throw alreadyExists(info, name);
-  if (request.dryRun) return object;
+  if (request.dryRun) return asIfStored(info, object);
   const stored = transaction.put(key, object);
   deps.admission.committed(attributes, stored);
   return stored;

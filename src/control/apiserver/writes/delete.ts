@@ -197,8 +197,14 @@ export function deletePresent(
   deps.admission.validate(attributes, context.lookups);
   const marked = heldByInstances(info, transaction, markedForDeletion(context, present, parameters));
   const removed = isRemovable(marked);
-  if (request.dryRun) return { object: removed ? present : marked, removed };
-  if (removed) return { object: finishDeletion(context, key, present), removed };
+  if (removed) {
+    const last = request.dryRun ? present : finishDeletion(context, key, present);
+    if (info.custom || info.kind !== 'Pod') return { object: last, removed };
+    // Upstream marks a pod before it removes it, even without a grace period.
+    const { resourceVersion = '' } = last.metadata;
+    return { object: { ...marked, metadata: { ...marked.metadata, resourceVersion } }, removed };
+  }
+  if (request.dryRun) return { object: marked, removed };
   if (sameJson(marked, present)) return { object: present, removed };
   return { object: transaction.put(key, marked), removed };
 }
@@ -222,7 +228,7 @@ export function deleteObject(context: WriteContext): Outcome {
   if (present === undefined) throw notFound(info, request.name);
   warnOfOrphans(context, parameters);
   const { object, removed } = deletePresent(context, key, present, parameters);
-  const waits = parameters.orphanDependents === false || parameters.propagationPolicy === 'Foreground';
+  const waits = parameters.orphanDependents === false;
   if (!removed) return { code: waits ? 202 : 200, body: object };
   return { code: 200, body: returnsDeleted(info) ? object : deletedStatus(info, object) };
 }

@@ -19,10 +19,12 @@ import type { KubeObject } from '../../../api/object.js';
 import { DecodeError, decodeObject } from '../../../api/schema/decode.js';
 import { goPlain } from '../../../api/customresources/go-values.js';
 import type { KindInfo } from '../../../api/schema/registry.js';
+import { alignZeroValues, withZeroValues } from '../../../api/schema/zero-values.js';
 import { applyDefaults } from '../../../api/defaults/defaults.js';
 import { applyJsonPatch } from '../../../api/patch/json.js';
 import { applyMergePatch } from '../../../api/patch/merge.js';
 import { applyStrategicMergePatch } from '../../../api/patch/strategic.js';
+import { deriveFields } from '../../../api/strategy/derived-fields.js';
 import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { withoutReallocated } from '../../../api/strategy/reallocation.js';
 import { fromScale, toScale } from '../../../api/strategy/scale.js';
@@ -31,7 +33,7 @@ import { warningsFor } from '../../../api/warnings/warnings.js';
 import { validateScale, validateUpdate } from '../../../api/validation/validate.js';
 import { configurationOf, applyToObject } from './apply.js';
 import { applyToScale } from './apply-scale.js';
-import { attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
+import { asIfStored, attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
 import { storeNew } from './create.js';
 import { finishDeletion, isRemovable } from './delete.js';
 import { creatableOnUpdate, requiresRevision } from './kind-rules.js';
@@ -117,10 +119,15 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   const through = request.subresource === 'scale' ? '' : request.subresource;
   if (request.subresource === '') context.warnings.push(...heldBackWarnings(info, next, present));
   if (request.subresource !== 'scale') applyDefaults(info, next);
+  const agreed = agreedObject(request, next);
+  // Components never saw the zero values that clients and webhooks are shown.
+  if (!info.custom && !request.unowned) alignZeroValues(info.schema, next, present);
+  if (!info.custom && agreed) alignZeroValues(info.schema, agreed, present);
   const managers = applied ?? managersAfter(context, next, present);
   // What webhooks made of it is held to the same rules.
   const before = request.reallocate ? withoutReallocated(present, next) : present;
-  const prepared = prepareForUpdate(info, agreedObject(request, next) ?? next, before, through);
+  const prepared = prepareForUpdate(info, agreed ?? next, before, through);
+  deriveFields(info, prepared, present, transaction.nowMs);
   if (present.metadata.uid !== undefined) prepared.metadata.uid = present.metadata.uid;
   if (present.metadata.creationTimestamp !== undefined) {
     prepared.metadata.creationTimestamp = present.metadata.creationTimestamp;
@@ -136,7 +143,8 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   if (isNothingNew(prepared, present)) return present;
   checkGrowth(context, prepared, present);
   if (request.dryRun) {
-    return { ...prepared, metadata: { ...prepared.metadata, resourceVersion: present.metadata.resourceVersion ?? '' } };
+    const resourceVersion = present.metadata.resourceVersion ?? '';
+    return asIfStored(info, { ...prepared, metadata: { ...prepared.metadata, resourceVersion } });
   }
   const key = keyOf(info, request.namespace, request.name);
   const stored = transaction.put(key, prepared);
@@ -192,7 +200,7 @@ function patchBody({ request, deps }: WriteContext): unknown {
 function patched(context: WriteContext, kind: KindInfo, view: KubeObject, patch: unknown): unknown {
   switch (context.request.patch) {
     case 'json':
-      return applyJsonPatch(view, patch);
+      return applyJsonPatch(withZeroValues(view), patch);
     case 'merge':
       return applyMergePatch(view, patch);
     case 'strategic':

@@ -51,7 +51,7 @@ describe('autoscaling/v1', () => {
       desiredReplicas: 2,
       currentMetrics: [
         { type: 'Pods', pods: { metric: { name: 'qps' }, current: { averageValue: '7' } } },
-        { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: 40 } } },
+        { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: 40, averageValue: '40m' } } },
       ],
       conditions: [{ type: 'AbleToScale', status: 'True' }],
     },
