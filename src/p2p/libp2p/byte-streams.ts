@@ -49,7 +49,7 @@ export class ByteStreams {
 }
 
 /** Errors destroy the stream but never end the process: they can come before anybody listens. */
-function duplexOf(stream: Stream): Duplex {
+export function duplexOf(stream: Stream): Duplex {
   let onDrain: (() => void) | undefined;
   const duplex = new Duplex({
     read() {

@@ -2,6 +2,7 @@
  * Keeps trying to reach every peer that is known, for ever, with capped back-off. Of two peers that know each other the
  * one with the lower id dials; the other one waits a little and then dials as well, in case only its way is open.
  */
+import { isIP } from 'node:net';
 import { backoffMs } from '../../base/backoff.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -42,6 +43,12 @@ function tried({ addresses, failures }: Pick<Target, 'addresses' | 'failures'>):
   return Array.from({ length: AT_ONCE }, (_, i) => addresses[(failures * AT_ONCE + i) % addresses.length] ?? '');
 }
 
+/** A DNS name stays right when a peer's IP addresses change: it is tried early, and never pushed out by them. */
+function namesSecond(addresses: readonly string[]): string[] {
+  const isIp = (address: string) => Number(isIP(parseHostPort(address)?.host ?? '') > 0);
+  return [...addresses.slice(0, 1), ...addresses.slice(1).toSorted((a, b) => isIp(a) - isIp(b))];
+}
+
 export class Dialer {
   private readonly targets = new Map<string, Target>();
   private stopped = true;
@@ -74,7 +81,7 @@ export class Dialer {
       return;
     }
     const present = this.targets.get(id);
-    const merged = [...new Set([...usable, ...(present?.addresses ?? [])])].slice(0, MAX_ADDRESSES);
+    const merged = namesSecond([...new Set([...usable, ...(present?.addresses ?? [])])]).slice(0, MAX_ADDRESSES);
     for (const address of merged) this.remove(address);
     if (!present) this.insert(id, id, merged);
     else if (merged.join() !== present.addresses.join()) {

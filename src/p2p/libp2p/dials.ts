@@ -1,4 +1,6 @@
 /** Single attempts to connect, with their deadlines. */
+import { lookup } from 'node:dns/promises';
+import { isIP } from 'node:net';
 import type { Clock } from '../../base/clock.js';
 import type { PeerId } from '../transport.js';
 import { parseHostPort, tcpMultiaddr } from './address.js';
@@ -21,8 +23,10 @@ export class Dials {
       if (!target) continue;
       if (this.connectionsTo(id).some((connection) => relayOf(connection) === undefined)) return;
       try {
+        // Resolved here, so that the connection knows the IP address at its other end.
+        const host = isIP(target.host) ? target.host : (await lookup(target.host, { family: 4 })).address;
         await this.within(this.connectMs, (signal, extend) =>
-          this.node.dial(tcpMultiaddr(target, id), {
+          this.node.dial(tcpMultiaddr({ ...target, host }, id), {
             signal,
             // Also beside a relayed connection.
             force: id !== undefined,

@@ -1,5 +1,6 @@
 /** The libp2p node with the settings that were measured to hold at 3 to 20 peers. */
 import '../../base/polyfill.js';
+import type { CircuitRelayTransportComponents } from '@libp2p/circuit-relay-v2';
 import { privateKeyFromProtobuf } from '@libp2p/crypto/keys';
 import { gossipsub, type GossipSub } from '@libp2p/gossipsub';
 import { identify, type Identify } from '@libp2p/identify';
@@ -11,7 +12,6 @@ import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
 import { tcpMultiaddr, type HostPort } from './address.js';
 import { batchedSends } from './batched-sends.js';
-import type { RelayComponents } from './circuits.js';
 import { meshKeysOf, type MeshSecret } from './identity.js';
 
 /** Time for the round trips that encrypt a connection, in milliseconds. */
@@ -19,7 +19,7 @@ export const HANDSHAKE_MS = 5_000;
 
 export interface NodeServices extends ServiceMap {
   /** For the relay, which is added to the running node when it is needed. */
-  readonly parts: { readonly components: RelayComponents };
+  readonly parts: { readonly components: CircuitRelayTransportComponents };
   readonly identify: Identify;
   readonly ping: Ping;
   readonly pubsub: GossipSub;
@@ -63,7 +63,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
       denyOutboundEncryptedConnection: (peerId) => options.denied(peerId.toString()),
     },
     services: {
-      parts: (components: RelayComponents) => ({ components }),
+      parts: (components: CircuitRelayTransportComponents) => ({ components }),
       identify: identify(),
       ping: ping(),
       pubsub: gossipsub({

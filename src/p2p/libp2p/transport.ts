@@ -133,7 +133,9 @@ export class Libp2pTransport implements Transport {
     });
     node.addEventListener('connection:open', (event) => this.reception.opened(event.detail));
     node.addEventListener('connection:close', (event) => this.closed(event.detail));
-    const circuits = new Circuits(node.services.parts.components);
+    const circuits = new Circuits(this.deps, node.services.parts.components, () =>
+      Array.from(this.links.values(), ({ connection }) => connection),
+    );
     this.circuits = circuits;
     this.dials = new Dials(this.deps.clock, node, circuits, (options.dialTimeoutMs ?? 2000) / 2);
     try {
@@ -295,7 +297,6 @@ export class Libp2pTransport implements Transport {
     });
     this.links.set(peer.id, link);
     this.peersGauge.set(this.links.size);
-    this.circuits?.add(connection);
     this.relays.forget(peer.id);
     if (path.relay === undefined) this.dialer.connected(peer.id, peer.addresses, dialled, this.addresses);
     else this.dialer.relayed(peer.id, peer.addresses, this.addresses);
@@ -368,7 +369,6 @@ export class Libp2pTransport implements Transport {
     const { peer } = link;
     if (this.links.get(peer.id) !== link) return;
     this.links.delete(peer.id);
-    this.circuits?.remove(peer.id);
     this.peersGauge.set(this.links.size);
     this.deps.log.info('disconnected', { peer: peer.id, node: peer.name });
     for (const listener of this.listeners) listener.onDisconnected(peer);

@@ -145,6 +145,21 @@ describe('Libp2pTransport', () => {
     for (const server of closing) server.close();
   }).timeout(40_000);
 
+  it('dials a DNS name, and keeps it however many addresses follow', async () => {
+    let saved: readonly string[] = [];
+    const save = (entries: readonly { addresses: readonly string[] }[]) =>
+      Promise.resolve(void (saved = entries[0]?.addresses ?? []));
+    const [one, two] = [await peer('a', { book: { load: () => Promise.resolve([]), save } }), await peer('b')];
+    const named = two.self.addresses[0]!.replace('127.0.0.1', 'localhost');
+    one.addAddresses({ id: two.self.id, addresses: [named] });
+    await until(() => one.pathOf(two.self.id)?.remoteHost === '127.0.0.1', 'connected');
+    // Not dialled: the peer is connected.
+    for (let i = 2; i < 30; i++)
+      one.addAddresses({ id: two.self.id, addresses: [named.replace('localhost', `127.0.0.${i}`)] });
+    await one.stop();
+    assert.equal(saved[1], named);
+  });
+
   it('begins anew where it is now', async () => {
     const [one, two] = [await peer('a'), await peer('b')];
     one.addAddresses(two.self);

@@ -1,15 +1,25 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
+import { parseHostPort, tcpMultiaddr } from '../../../src/p2p/libp2p/address.js';
 import type { Admission } from '../../../src/p2p/libp2p/admission.js';
+import { duplexOf } from '../../../src/p2p/libp2p/byte-streams.js';
+import { HOP_PROTOCOL } from '../../../src/p2p/libp2p/circuits.js';
+import { frame } from '../../../src/p2p/libp2p/frames.js';
+import { HELLO_PROTOCOL } from '../../../src/p2p/libp2p/handshake.js';
+import { newPeerKey } from '../../../src/p2p/libp2p/identity.js';
+import { createNode } from '../../../src/p2p/libp2p/node.js';
 import { withReachability } from '../../../src/p2p/libp2p/reachability.js';
+import { relay } from '../../../src/p2p/libp2p/relay-hop.js';
 import type { Libp2pTransport } from '../../../src/p2p/libp2p/transport.js';
 import { PeerExchange } from '../../../src/p2p/peer-exchange.js';
 import type { PeerId } from '../../../src/p2p/transport.js';
-import { libp2pPeer, openAdmission, until } from '../../contract/transport/libp2p-peers.js';
+import { libp2pPeer, openAdmission, TEST_SECRET, until } from '../../contract/transport/libp2p-peers.js';
 
 describe('peers that cannot dial each other', function () {
   this.timeout(60_000);
@@ -21,7 +31,7 @@ describe('peers that cannot dial each other', function () {
   /** Listens on loopback and tells nobody where, as a peer behind a NAT. */
   async function start(name: string, dials: readonly Libp2pTransport[] = [], admission: Admission = openAdmission) {
     const hello: Admission['hello'] = (self) => admission.hello({ ...self, addresses: [] });
-    const transport = await libp2pPeer(name, { admission: { ...admission, hello } });
+    const transport = await libp2pPeer(name, { helloTimeoutMs: 60_000, admission: { ...admission, hello } });
     // Only the test tells addresses.
     const silent = Object.create(transport) as Libp2pTransport;
     silent.addAddresses = ({ id }) => transport.addAddresses({ ...(id && { id }), addresses: [] });
@@ -95,6 +105,32 @@ describe('peers that cannot dial each other', function () {
     );
   });
 
+  it('get no circuit without being admitted, and none for a malformed request', async () => {
+    const hub = await start('hub');
+    const listen = { host: '127.0.0.1', port: 0 };
+    const options = { clusterSecret: TEST_SECRET, listen, maxConnections: 10, denied: () => false };
+    const client = await createNode({ ...options, privateKey: await newPeerKey() });
+    await client.start();
+    stops.push(() => client.stop());
+    const address = tcpMultiaddr(parseHostPort(hub.self.addresses[0]!)!);
+    const ask = async (...bytes: number[]) => {
+      const stream = duplexOf(await client.dialProtocol(address, HOP_PROTOCOL));
+      const answer: number[] = [];
+      stream.on('data', (data: Buffer) => answer.push(...data)).end(Uint8Array.from(bytes));
+      await new Promise((resolve) => stream.on('close', resolve));
+      return answer;
+    };
+    const connectToNobody = [7, 8, 1, 18, 3, 10, 1, 0];
+    assert.deepEqual(await ask(...connectToNobody).catch(() => []), []);
+    const hello = await client.dialProtocol(address, HELLO_PROTOCOL);
+    hello.send(frame(openAdmission.hello({ id: '' as PeerId, name: 'client', addresses: [] })));
+    await wait(() => hub.peers().length === 1, 'admitted');
+    const noReservation = [5, 8, 2, 40, 204, 1];
+    assert.deepEqual(await ask(...connectToNobody), noReservation);
+    for (const malformed of [[0], [255, 255], [5, 8], [2, 18, 9]]) assert.deepEqual(await ask(...malformed), []);
+    assert.equal(hub.peers().length, 1);
+  });
+
   it('connect over a link whose handshake takes longer than a TCP connect may', async () => {
     const hub = await start('hub');
     const forward = (from: Socket, to: Socket) => {
@@ -111,6 +147,29 @@ describe('peers that cannot dial each other', function () {
     const a = await start('a');
     a.addAddresses({ addresses: [`127.0.0.1:${(slow.address() as AddressInfo).port}`] });
     await wait(() => a.peers().length === 1, 'connected');
+  });
+});
+
+describe('a request for a circuit', () => {
+  it('may arrive byte by byte', async () => {
+    const answer: number[] = [];
+    const from = new Duplex({
+      read() {},
+      write(chunk: Buffer, _encoding, done) {
+        answer.push(...chunk);
+        this.push(null);
+        done();
+      },
+    });
+    const asked: number[] = [];
+    const openStop = (id: Uint8Array) => void asked.push(...id);
+    const relaying = relay(from, { source: Uint8Array.of(1), openStop, signal: new AbortController().signal });
+    for (const byte of [7, 8, 1, 18, 3, 10, 1, 42]) {
+      from.push(Uint8Array.of(byte));
+      await setImmediate();
+    }
+    await relaying;
+    assert.deepEqual({ asked, answer }, { asked: [42], answer: [5, 8, 2, 40, 204, 1] });
   });
 });
 
