@@ -116,7 +116,7 @@ export function decide(
   switch (event.type) {
     case 'disconnected':
       member.connected = false;
-      member.closedWhileHeard = member.liveness === 'alive' && nowMs - member.lastHeardMs < timing.timeoutMs;
+      member.closedWhileHeard = member.liveness === 'alive' && nowMs - member.lastHeardMs < timing.timeoutMs / 2;
       return suspect(state, member, nowMs, timing);
     case 'refused':
       return member.connected ? [] : bury(state, member, nowMs, timing);

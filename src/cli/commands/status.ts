@@ -110,10 +110,12 @@ function summaryRows(
     ],
   ];
   if (!view) return [...rows, ['Component:', 'none: this peer has no sequencer yet']];
+  // The view may hold peers that this one has not met yet.
+  const known = new Set([...peers.map(({ id }) => id), ...view.members]);
   const members = view.members.map(nameOf).toSorted().join(', ');
   return [
     ...rows,
-    ['Component:', `${view.members.length} of ${peers.length} peers: ${members}`],
+    ['Component:', `${view.members.length} of ${known.size} peers: ${members}`],
     ['Epoch:', `${view.epoch.n}`],
   ];
 }

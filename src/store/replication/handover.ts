@@ -65,6 +65,9 @@ export class Handover {
   private successor({ view }: LeaderTerm): string | undefined {
     // Not while peers are joining or being resynchronized.
     if (view.voters.length !== this.context.alive().length) return undefined;
+    // Nor with a witness of an older build, which would refuse the successor.
+    if (view.voters.some((peer) => peer !== this.context.self && this.context.rttMs?.(peer) === undefined))
+      return undefined;
     const { majorityRttMs, peerStates } = this.electionState;
     const candidates = view.voters.filter((peer) => !this.context.isWitness(peer));
     return closerPeer(majorityRttMs, candidates, (peer) => peerStates.get(peer)?.majorityRttMs);
