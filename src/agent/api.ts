@@ -56,6 +56,7 @@ import { describeStatus } from '../admin/status.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { createTokenStore } from '../admin/tokens.js';
 import { tracedStore } from '../cluster/write-tracing.js';
+import { isUpstreamKubelet } from '../api/node-kinds.js';
 
 /** Sockets to one kubelet at most; each open log or exec takes one. */
 const SOCKETS_PER_NODE = 256;
@@ -111,6 +112,10 @@ export function createApi(
   const { reads, client } = pipeline;
   const { certificates } = enrolment;
   const agent = new HttpsAgent({ keepAlive: true, maxSockets: SOCKETS_PER_NODE });
+  const tlsFor = (name: string) =>
+    isUpstreamKubelet(replica.get({ group: '', resource: 'nodes', namespace: '', name })?.metadata.labels)
+      ? certificates.kubeletClientTls
+      : certificates.tls;
   registerMetricsKinds(registry);
   const nodes = new NodeProxy({
     store: replica,
@@ -118,7 +123,7 @@ export function createApi(
     random,
     addresses: sites.addresses,
     dialer: {
-      request: ({ node, ...options }) => httpsRequest({ ...options, agent, ...certificates.tls, ...verifiedAs(node) }),
+      request: ({ node, ...options }) => httpsRequest({ ...options, agent, ...tlsFor(node), ...verifiedAs(node) }),
     },
   });
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));

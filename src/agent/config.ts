@@ -15,6 +15,7 @@ import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
 import { readTextFile } from '../base/text.js';
 import { originPatternProblem } from '../control/apiserver/http/cross-origin.js';
 import { DEFAULT_DATA_DIR } from './config-values.js';
+import { nodeSettings } from './config-node.js';
 
 const integer = z.coerce.number({ error: 'must be a number' }).int('must be a whole number');
 const port = integer.min(0, 'must be a port from 0 to 65535').max(65_535, 'must be a port from 0 to 65535');
@@ -95,6 +96,12 @@ export const agentConfigSchema = z.strictObject({
   tlsNames: names
     .optional()
     .describe("Additional DNS names and IP addresses (subject alternative names) for this machine's certificate"),
+  ...nodeSettings,
+  cloudLoadBalancers: flag
+    .default(true)
+    .describe(
+      'In a cluster with a cloud provider, leave Services of type LoadBalancer without a class to it; false for a provider that has no load balancers',
+    ),
   apiPort: port.default(6443).describe('TCP port of the Kubernetes API (HTTPS)'),
   p2pPort: port.default(7443).describe('TCP port for connections between peers (libp2p)'),
   kubeletPort: port.default(10_250).describe('TCP port of the kubelet (HTTPS: logs, exec, metrics, images)'),

@@ -36,6 +36,8 @@ import { serviceEndpointOf } from '../cluster/network/path-summary.js';
 import { RoleLeases } from '../cluster/role-leases.js';
 import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
 import type { Store } from './store.js';
+import { VERSION } from '../control/apiserver/http/path-handler.js';
+import { nativeScript } from '../host/native.js';
 
 /** After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in milliseconds. */
 const UNKNOWN_GRACE_MS = 15_000;
@@ -51,7 +53,7 @@ export type ControlPlaneSettings = Pick<
   AgentConfig,
   'eventTtlMinutes' | 'silentSeconds' | 'ingress' | 'ingressHttpPort' | 'ingressHttpsPort' | 'loadBalancer'
 > &
-  Partial<Pick<AgentConfig, 'safeMode'>> &
+  Partial<Pick<AgentConfig, 'safeMode' | 'cloudLoadBalancers' | 'clusterDomain'>> &
   MachinePorts;
 
 type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorizer' | 'aggregation' | 'metricsApis'> & {
@@ -126,9 +128,22 @@ function roleFactories(
     controllers: (epoch) => {
       const environment = { ...scoped('controllers'), client: api.clientFor('controllers', epoch) };
       const nodes = new Informer<Node>(environment, NODES);
+      const apiEndpoints = createApiEndpoints(membership);
       const controllers = createControllers(environment, {
         nodeLiveness: createNodeLiveness(membership, watch),
         apiEndpoints: createApiEndpoints(membership, serviceEndpointOf),
+        reservedAddresses: () => [clusterCidr, serviceCidr, ...apiEndpoints.current().map(({ ip }) => ip)],
+        kubeletNodes: {
+          apiEndpoints,
+          facts: () => ({
+            caPem: identity.caCertPem,
+            kubernetesVersion: `v${VERSION.major}.${VERSION.minor}.0`,
+            clusterCidr,
+            serviceCidr,
+            clusterDomain: settings.clusterDomain ?? 'cluster.local',
+            nodeScript: nativeScript('shell/kubelet-node.sh'),
+          }),
+        },
         kubernetesIp: kubernetesIp(serviceCidr),
         dnsIp: dnsIp(serviceCidr),
         caPem: identity.caCertPem,
@@ -167,6 +182,7 @@ function roleFactories(
         acme: { issuer: acmeIssuer, probe: challengeProbe(settings.ingressHttpPort) },
         loadBalancer: {
           enabled: settings.loadBalancer,
+          yieldsToCloud: settings.cloudLoadBalancers !== false,
           reservedPorts: machinePorts(settings),
           ingressPorts: settings.ingress ? [settings.ingressHttpPort, settings.ingressHttpsPort] : [],
         },

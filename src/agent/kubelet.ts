@@ -18,6 +18,7 @@ import { NodeRegistration } from '../node/kubelet/node-registration.js';
 import type { ClusterDns, DnsSettings } from '../node/kubelet/pod-network-files.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import type { MachineFacts } from '../host/machine-facts.js';
+import type { NodeIdentityOptions } from '../node/kubelet/node-identity.js';
 
 export interface NodeDeps {
   readonly client: Client;
@@ -49,6 +50,7 @@ export interface NodeKubeletSettings {
   /** In a cluster with IPv6. */
   readonly address6?: string | undefined;
   readonly kubeletPort: number;
+  readonly node?: Pick<NodeIdentityOptions, 'labels' | 'taints' | 'providerId' | 'providedAddress'>;
   /** The node's data directory. */
   readonly root: string;
   readonly tmpfs: boolean;
@@ -72,6 +74,10 @@ export function createKubelet(deps: NodeKubeletDeps, settings: NodeKubeletSettin
   const addresses = () => [settings.address, ...(settings.address6 === undefined ? [] : [settings.address6])];
   const images = new ImageManager(deps);
   const registration = new NodeRegistration(deps, {
+    ...settings.node,
+    get providedAddress() {
+      return settings.node?.providedAddress;
+    },
     nodeName,
     get addresses() {
       return addresses();

@@ -16,6 +16,7 @@ import { createKubelet, type NodeDeps } from './kubelet.js';
 import type { NodeSettings } from './node-settings.js';
 import { type NodeNetworking } from './node-networking.js';
 import type { NodeVolumes } from './volumes.js';
+import { parseLabel, parseTaint } from './config-node.js';
 
 const IMAGE_REQUEST_TIMEOUT_MS = 10_000;
 
@@ -63,6 +64,14 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
         return network?.address6;
       },
       kubeletPort: config.kubeletPort,
+      node: {
+        labels: Object.fromEntries((config.nodeLabels ?? []).map(parseLabel)),
+        taints: (config.nodeTaints ?? []).flatMap((text) => parseTaint(text) ?? []),
+        providerId: config.providerId,
+        get providedAddress() {
+          return config.cloudProvider === 'external' ? address.own : undefined;
+        },
+      },
       root: config.dataDir,
       tmpfs: process.getuid?.() === 0,
       get clusterDns() {

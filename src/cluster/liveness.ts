@@ -10,6 +10,7 @@ import { MachineWatch, type TcpProbe, type Silenced } from '../p2p/machine-watch
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { PathSummary } from './network/path-summary.js';
+import { internalIps } from '../api/cloud-nodes.js';
 
 /** What a peer spreads about itself with its heartbeats. */
 export interface PeerAttributes {
@@ -117,9 +118,7 @@ function silencedNode(node: Node, hasNat: boolean): Silenced {
   const { metadata, status } = node;
   const port = status?.daemonEndpoints?.kubeletEndpoint?.Port;
   // Its IPv6 address is one of the pod network's, which says nothing of the machine.
-  const own = (status?.addresses ?? [])
-    .filter(({ type, address }) => type === 'InternalIP' && !address.includes(':'))
-    .map(({ address }) => address);
+  const own = internalIps(node).filter((address) => !address.includes(':'));
   const hosts = hasNat ? [podNetworkAddress(node) ?? []].flat() : own;
   return { name: metadata.name ?? '', addresses: port === undefined ? [] : hosts.map((host) => `${host}:${port}`) };
 }

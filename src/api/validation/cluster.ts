@@ -7,6 +7,7 @@ import type { Lease } from '../types/coordination-v1.js';
 import type { ConfigMap, Namespace, Node, Secret } from '../types/core-v1.js';
 import { validateCidr, validateIp } from './addresses.js';
 import type { FieldErrors } from './field-errors.js';
+import { hasOwnProviderId } from '../cloud-nodes.js';
 
 /** Upstream's limit of the data of a ConfigMap or Secret. */
 const MAX_DATA_BYTES = 1024 * 1024;
@@ -144,7 +145,7 @@ export function validateNodeUpdate(errors: FieldErrors, node: DeepReadonly<Node>
     errors.forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid');
   }
   const providerId = old.spec?.providerID;
-  if (providerId && node.spec?.providerID !== providerId) {
+  if (providerId && !hasOwnProviderId(old) && node.spec?.providerID !== providerId) {
     errors.forbidden('spec.providerID', 'node updates may not change providerID except from "" to valid');
   }
 }

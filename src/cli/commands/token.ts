@@ -1,11 +1,13 @@
 /** `skein token create|list|revoke`: what lets other machines join. */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { isNotFound } from '../../api/errors.js';
 import { columns } from '../printers/columns.js';
+import { createKubeletToken, listKubeletTokens } from '../kubelet-token.js';
+import { systemRandom } from '../../base/random.js';
 
 const PATH = '/skein/v1/tokens';
 
@@ -19,12 +21,17 @@ interface Listed {
   readonly items: readonly { readonly id: string; readonly expires: string; readonly witness?: boolean }[];
 }
 
-type CreateFlags = ConnectionFlags & { readonly ttl: string; readonly witness?: boolean };
+type CreateFlags = ConnectionFlags & { readonly ttl: string; readonly witness?: boolean; readonly kubelet?: boolean };
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command.command('create').description('Print a new token for `skein agent --join`'))
     .option('--ttl <duration>', 'Lifetime of the token, such as 30m or 24h', '24h')
     .option('--witness', 'Create a token that admits only a witness, not a full peer')
+    .addOption(
+      new Option('--kubelet', "Print the commands that join a machine with Kubernetes' own kubelet").conflicts(
+        'witness',
+      ),
+    )
     .action((flags: CreateFlags) => create(flags, context));
   addConnectionOptions(command.command('list').description('List valid join tokens')).action((flags: ConnectionFlags) =>
     list(flags, context),
@@ -40,6 +47,12 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
     throw new UsageError(`--ttl: "${flags.ttl}" is not a duration of a second or more, such as 30m or 24h`);
   }
   const { client } = await connect(flags, context);
+  if (flags.kubelet) {
+    const { minor } = await client.connection.json<{ minor: string }>({ path: '/version' });
+    if (Number(minor) < 36) throw new CliError('upstream kubelets can join once every peer is upgraded', 1);
+    context.stdout.write(await createKubeletToken({ client, clock: context.clock, random: systemRandom }, ttlMs));
+    return;
+  }
   const body = JSON.stringify({ ttlSeconds: Math.round(ttlMs / 1000), witness: flags.witness });
   const { token, id, witness } = await client.connection.json<Created>({ method: 'POST', path: PATH, body });
   if (flags.witness && !witness) {
@@ -52,23 +65,23 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
 
 async function list(flags: ConnectionFlags, context: CliContext): Promise<void> {
   const { client } = await connect(flags, context);
-  const { items } = await client.connection.json<Listed>({ path: PATH });
+  const { items: forAgents } = await client.connection.json<Listed>({ path: PATH });
+  const items = [
+    ...forAgents.map(({ id, expires, witness }) => ({ id, expires, admits: witness ? 'witness' : 'any' })),
+    ...(await listKubeletTokens(client)).map((token) => ({ ...token, admits: 'kubelet' })),
+  ];
   if (items.length === 0) {
     context.stderr.write('No tokens found.\n');
     return;
   }
-  const anyWitness = items.some(({ witness }) => witness);
+  const showsKind = items.some(({ admits }) => admits !== 'any');
   const now = context.clock.nowMs();
-  const rows = items.map(({ id, expires, witness }) => {
-    const left = Date.parse(expires) - now;
-    return [
-      id,
-      left > 0 ? shortDuration(left) : '<expired>',
-      expires,
-      ...(anyWitness ? [witness ? 'witness' : 'any'] : []),
-    ];
+  const rows = items.map(({ id, expires, admits }) => {
+    const left = Date.parse(expires ?? '') - now;
+    const ttl = expires === undefined ? '<forever>' : left > 0 ? shortDuration(left) : '<expired>';
+    return [id, ttl, expires ?? '<never>', ...(showsKind ? [admits] : [])];
   });
-  context.stdout.write(columns([['ID', 'TTL', 'EXPIRES', ...(anyWitness ? ['ADMITS'] : [])], ...rows]));
+  context.stdout.write(columns([['ID', 'TTL', 'EXPIRES', ...(showsKind ? ['ADMITS'] : [])], ...rows]));
 }
 
 async function revoke(id: string, flags: ConnectionFlags, context: CliContext): Promise<void> {

@@ -39,6 +39,7 @@ import type { NodeHeartbeats } from './reads/node-leases.js';
 import { ObjectReads } from './reads/object-reads.js';
 import { createPolicyPlugins, createWebhooks } from './webhooks/index.js';
 import { createWriteExecutor } from './writes/executor.js';
+import { bootstrapTokenAuthenticator } from '../../security/authn/bootstrap-tokens.js';
 
 const NOBODY: Authorizer = { authorize: () => NO_OPINION };
 
@@ -145,7 +146,10 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
       map.metadata.resourceVersion ? client.update(CONFIGMAPS, map) : client.create(CONFIGMAPS, map),
   };
   const oidc = new Oidc({ clock, log, configMaps }, serviceAccounts.audiences);
-  const authenticator = new Authenticator([serviceAccounts.authenticator, sessions, oidc], isRevoked);
+  const authenticator = new Authenticator(
+    [serviceAccounts.authenticator, sessions, bootstrapTokenAuthenticator({ clock, ...lookups }), oidc],
+    isRevoked,
+  );
   const { authorizer, followed } = createClusterAuthorization(store);
   writes.useAuthorizer(authorizer);
   const webhooks = createWebhooks({

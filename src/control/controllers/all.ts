@@ -61,6 +61,11 @@ import {
   snapshotSourceProtectionController,
   volumeProtectionController,
 } from './volumeprotection/controller.js';
+import { LeaseLiveness } from './nodelifecycle/lease-liveness.js';
+import { cloudNodesController } from './cloudnodes/controller.js';
+import { bootstrapTokensController } from './kubeletnodes/bootstrap-tokens.js';
+import { kubeletNodesController, type KubeletNodesOptions } from './kubeletnodes/controller.js';
+import { policyWarningsController } from './kubeletnodes/policy-warnings.js';
 
 export interface ControllersOptions
   extends
@@ -90,6 +95,8 @@ export interface ControllersOptions
   /** By whom they know this cluster's peers; without it nothing is published. */
   readonly frontProxy?: FrontProxyAuthority;
   readonly loadBalancer?: LoadBalancerOptions;
+  /** What upstream kubelets are told; without it none can join. */
+  readonly kubeletNodes?: KubeletNodesOptions;
   /** Where metrics come from; without it nothing is scaled. */
   readonly podAutoscaler?: PodAutoscalerOptions;
   /** Ingresses are served by the nodes; false unless told. */
@@ -143,8 +150,10 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
   const log = environment.log.child({ component: 'controllers' });
   const informers = new InformerSet({ ...environment, log });
   const deps: SharedDeps = { ...environment, log, informers, events: eventRecorders({ ...environment, log }) };
+  const liveness = new LeaseLiveness(deps, options.nodeLiveness);
   const controllers: Service[] = [
     lastEvents(deps),
+    liveness,
     bootstrapController(deps, options),
     bootstrapPolicyController(deps),
     clusterRoleAggregationController(deps),
@@ -154,8 +163,12 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     certificateSignerController(deps, options),
     certificateCleanerController(deps, options.certificateCleaner),
     serviceAllocationController(deps),
-    nodeLifecycleController(deps, options.nodeLiveness, options.nodeLifecycle),
-    taintEvictionController(deps, options.nodeLiveness, options.taintEviction),
+    nodeLifecycleController(deps, liveness, options.nodeLifecycle),
+    taintEvictionController(deps, liveness, options.taintEviction),
+    cloudNodesController(deps),
+    bootstrapTokensController(deps),
+    policyWarningsController(deps),
+    ...(options.kubeletNodes ? [kubeletNodesController(deps, options.kubeletNodes)] : []),
     replicaSetController(deps, options.replicaSet),
     replicationController(deps, options.replicaSet),
     deploymentController(deps, options.deployment),

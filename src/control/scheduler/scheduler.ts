@@ -17,7 +17,7 @@ import { isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Namespace, Node, Pod, Service as KubeService } from '../../api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
-import { NAMESPACES, NODES, PODDISRUPTIONBUDGETS, PODS, SERVICES } from '../../api/resource.js';
+import { NAMESPACES, NETWORKPOLICIES, NODES, PODDISRUPTIONBUDGETS, PODS, SERVICES } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { unsupervised, type Supervisor } from '../../client/supervisor.js';
@@ -38,6 +38,8 @@ import { DEFAULT_SCORES } from './scores/default-scores.js';
 import { SchedulingQueue, type Entry } from './scheduling-queue.js';
 import { VolumeBinder, type Reservation } from './volumes/volume-binder.js';
 import { VolumeView } from './volumes/volume-view.js';
+import type { NetworkPolicy } from '../../api/types/networking-v1.js';
+import { nodeKind, UNUSUAL_NODES } from './filters/node-kind.js';
 
 export interface SchedulerDeps {
   readonly client: Client;
@@ -68,6 +70,7 @@ class Scheduler implements Service {
   private readonly informers: {
     readonly pods: Informer<Pod>;
     readonly nodes: Informer<Node>;
+    readonly policies: Informer<NetworkPolicy>;
     readonly services: Informer<KubeService>;
     readonly namespaces: Informer<Namespace>;
     readonly budgets: Informer<PodDisruptionBudget>;
@@ -89,7 +92,8 @@ class Scheduler implements Service {
     const { metrics } = deps;
     this.informers = {
       pods: new Informer<Pod>(deps, PODS),
-      nodes: new Informer<Node>(deps, NODES),
+      nodes: new Informer<Node>(deps, NODES, { indexes: UNUSUAL_NODES }),
+      policies: new Informer<NetworkPolicy>(deps, NETWORKPOLICIES, { indexes: BY_NAMESPACE }),
       services: new Informer<KubeService>(deps, SERVICES, { indexes: BY_NAMESPACE }),
       namespaces: new Informer<Namespace>(deps, NAMESPACES),
       budgets: new Informer<PodDisruptionBudget>(deps, PODDISRUPTIONBUDGETS, { indexes: BY_NAMESPACE }),
@@ -98,6 +102,7 @@ class Scheduler implements Service {
     const isAlive = (name: string) => this.state.node(name) !== undefined && !deps.unreachable?.().has(name);
     this.volumeBinder = new VolumeBinder(deps, this.volumes, isAlive, options.volumeTimeoutMs);
     const ordinary = filtersWith(
+      nodeKind({ ...this.informers, volumes: this.volumes }),
       volumeRestrictions(this.volumes),
       volumeLimits(this.volumes),
       volumeBinding(this.volumes, isAlive),
@@ -175,6 +180,10 @@ class Scheduler implements Service {
         state.removeNode(metadata.name ?? '');
         queue.note('node-changed');
       }),
+    });
+    this.informers.policies.addHandler({
+      onUpsert: waking((_: NetworkPolicy, previous?: NetworkPolicy) => previous && queue.note('node-changed')),
+      onDelete: waking(() => queue.note('node-changed')),
     });
     this.volumes.onChange(waking(() => queue.note('volume-changed')));
     this.informers.pods.addHandler({

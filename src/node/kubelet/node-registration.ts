@@ -16,16 +16,12 @@ import { featureStatus } from './node-features.js';
 import { ensureNodeLease } from './node-lease.js';
 import type { PodDevices } from './pod-devices.js';
 import type { MachineFacts } from '../../host/machine-facts.js';
+import { identityPatch, newNode, statusAddresses, type NodeIdentityOptions } from './node-identity.js';
 
-export interface NodeRegistrationOptions {
-  readonly nodeName: string;
-  /** IPv4 first. */
-  readonly addresses: readonly string[];
+export interface NodeRegistrationOptions extends NodeIdentityOptions {
   /** `v1.32.0+skein` */
   readonly kubeletVersion: string;
   readonly kubeletPort: number;
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly annotations?: Readonly<Record<string, string>>;
   /** Pods at most; 110 unless told. */
   readonly maxPods?: number;
   /** Kept from pods, by resource name in base units (cpu in thousandths). */
@@ -167,44 +163,25 @@ export class NodeRegistration implements Service {
 
   private async registered(): Promise<Node> {
     const { nodeName } = this.options;
+    const { architecture } = this.deps.machine;
     try {
       const present = await this.deps.client.get<Node>(NODES, '', nodeName);
-      const labels = Object.fromEntries(
-        Object.entries(this.labels()).filter(([key, value]) => present.metadata.labels?.[key] !== value),
-      );
-      if (Object.keys(labels).length === 0) return present;
-      return await this.deps.client.patch<Node>(NODES, '', nodeName, 'merge', { metadata: { labels } });
+      const patch = identityPatch(present, this.options, architecture);
+      return patch ? await this.deps.client.patch<Node>(NODES, '', nodeName, 'merge', patch) : present;
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
     try {
-      return await this.deps.client.create<Node>(NODES, {
-        apiVersion: 'v1',
-        kind: 'Node',
-        metadata: { name: nodeName, labels: this.labels(), annotations: { ...this.options.annotations } },
-        spec: {},
-      });
+      return await this.deps.client.create<Node>(NODES, newNode(this.options, architecture));
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
       return this.deps.client.get<Node>(NODES, '', nodeName);
     }
   }
 
-  private labels(): Record<string, string> {
-    const { architecture } = this.deps.machine;
-    return {
-      'beta.kubernetes.io/arch': architecture,
-      'beta.kubernetes.io/os': 'linux',
-      'kubernetes.io/arch': architecture,
-      'kubernetes.io/hostname': this.options.nodeName,
-      'kubernetes.io/os': 'linux',
-      ...this.options.labels,
-    };
-  }
-
   private async status(present: Node): Promise<NodeStatus> {
     const { machine, runtime } = this.deps;
-    const { addresses, nodeName, kubeletPort, reserved = {}, maxPods = 110, maxImages = 50 } = this.options;
+    const { kubeletPort, reserved = {}, maxPods = 110, maxImages = 50 } = this.options;
     let problem = this.deps.networkProblem?.();
     const version = await runtime.version().catch((error: unknown) => {
       problem = `container runtime is down: ${errorText(error)}`;
@@ -230,10 +207,7 @@ export class NodeRegistration implements Service {
     return {
       ...features,
       ...(servesFeature(this.deps.client, 'NodeDeclaredFeatures') ? { declaredFeatures } : {}),
-      addresses: [
-        ...addresses.map((address) => ({ type: 'InternalIP', address })),
-        { type: 'Hostname', address: nodeName },
-      ],
+      addresses: statusAddresses(present, this.options),
       capacity: { ...whole, ...Object.fromEntries([...extended, ...devices('capacity')]) },
       allocatable: {
         ...capacity(

@@ -12,11 +12,12 @@ import {
 } from '../../base/ip-address.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Peer } from './model.js';
+import { internalIps } from '../../api/cloud-nodes.js';
 
 /** The node's InternalIP (IPv4), if it has a valid one. */
 export function internalIp(node: Node): IpAddress | undefined {
-  return (node.status?.addresses ?? [])
-    .flatMap(({ type, address }) => (type === 'InternalIP' ? (parseAddress(address) ?? []) : []))
+  return internalIps(node)
+    .flatMap((address) => parseAddress(address) ?? [])
     .find((address) => ipFamilyOf(address) === 'IPv4');
 }
 
@@ -40,11 +41,11 @@ function problemOf(cidr: IpNetwork, ranges: PodRanges): string | undefined {
 
 /** A string says why the node gets no route; undefined is for one without an address or a pod CIDR yet. */
 export function peerOf(node: Node, ranges: PodRanges, ranges6?: PodRanges): Peer | string | undefined {
-  const named = node.status?.addresses?.find(({ type }) => type === 'InternalIP');
-  if (!named || !node.spec?.podCIDR) return undefined;
+  const [named] = internalIps(node);
+  if (named === undefined || !node.spec?.podCIDR) return undefined;
   const address = internalIp(node);
   if (!address || specialRangeOf(address))
-    return `its address ${quoted(address ?? named.address)} is not a usable IPv4 address`;
+    return `its address ${quoted(address ?? named)} is not a usable IPv4 address`;
   const podCIDR = parseNetwork(node.spec.podCIDR);
   if (!podCIDR) return `its pod CIDR ${quoted(node.spec.podCIDR)} is invalid`;
   const podCIDR6 = ranges6 && ipv6CidrOf(node);

@@ -24,6 +24,8 @@ import { runtimeClass } from './runtime-class.js';
 import { DEFAULT_SERVICE_ALLOCATION, ServiceAllocation, type ServiceAllocationOptions } from './service-allocation.js';
 import { defaultStorageClass, persistentVolumeClaimResize, storageObjectInUseProtection } from './storage.js';
 import { taintNodesByCondition } from './taint-nodes.js';
+import { cloudNodes } from './cloud-nodes.js';
+import { upstreamKubelets } from './upstream-kubelets.js';
 
 export interface AdmissionOptions {
   readonly services: ServiceAllocationOptions;
@@ -55,6 +57,8 @@ export function createDefaultAdmission(
     serviceAccountWarnings,
     nodeRestriction,
     taintNodesByCondition,
+    cloudNodes,
+    upstreamKubelets,
     podSecurity,
     priorityAdmission,
     defaultTolerationSeconds(options.tolerations),

@@ -11,11 +11,12 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import type { TlsMaterial, TlsRenewals } from '../../base/tls.js';
-import { ADMIN, type ClusterCa, type ServingRequest } from '../ca/authority.js';
+import { ADMIN, type CertificatePem, type ClusterCa, type ServingRequest } from '../ca/authority.js';
 import { renewCertificate } from '../ca/founding.js';
 import type { NodeIdentity } from '../ca/identity-store.js';
 import { renewalDue } from '../ca/pem.js';
 import { adminKubeconfig } from './admin-kubeconfig.js';
+import { KUBELET_CLIENT_USER } from '../../api/node-kinds.js';
 
 export interface CertificateSettings {
   readonly dataDir: string;
@@ -34,6 +35,8 @@ export class Certificates implements Service, TlsRenewals {
   readonly name = 'certificates';
   private readonly listeners = new Set<(tls: TlsMaterial) => void>();
   private admin: { readonly certPem: string; readonly apiUrl: string } | undefined;
+  /** Only in memory, and renewed together with the administrator's. */
+  private kubeletClient: CertificatePem | undefined;
   private looking: Promise<void> = Promise.resolve();
   private waiting = false;
   private cancels: Cancel[] = [];
@@ -60,6 +63,12 @@ export class Certificates implements Service, TlsRenewals {
   get tls(): TlsMaterial {
     const { keyPem, certPem, caCertPem } = this.identity;
     return { key: keyPem, cert: certPem, ca: caCertPem };
+  }
+
+  /** For calls to upstream kubelets, which do not take a peer's own certificate for an API server's. */
+  get kubeletClientTls(): TlsMaterial {
+    const { keyPem, certPem } = this.kubeletClient ?? this.identity;
+    return { key: keyPem, cert: certPem, ca: this.identity.caCertPem };
   }
 
   onRenewal(listener: (tls: TlsMaterial) => void): () => void {
@@ -127,6 +136,7 @@ export class Certificates implements Service, TlsRenewals {
     const path = join(dataDir, 'admin.kubeconfig');
     await writeFile(`${path}.new`, adminKubeconfig(apiUrl, this.ca.certPem, issued), { mode: 0o600 });
     await rename(`${path}.new`, path);
+    this.kubeletClient = await this.ca.issueClient({ commonName: KUBELET_CLIENT_USER, organizations: [], lifeMs });
     this.admin = { certPem: issued.certPem, apiUrl };
   }
 }

@@ -31,6 +31,7 @@ import {
   type DialOptions,
 } from './web-proxy.js';
 import type { ApiRequest, ApiResponse } from '../http/messages.js';
+import { internalIps } from '../../../api/cloud-nodes.js';
 
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {
@@ -235,7 +236,7 @@ export class NodeProxy {
     const node = this.deps.store.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as
       Node | undefined;
     if (!node) throw notFound(NODES, nodeName);
-    const address = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
+    const address = internalIps(node)[0];
     if (!address) throw new ApiError(500, 'InternalError', `no preferred addresses found; known addresses: []`);
     const port = node.status?.daemonEndpoints?.kubeletEndpoint?.Port ?? KUBELET_PORT;
     return { address, port };

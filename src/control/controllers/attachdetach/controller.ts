@@ -19,6 +19,7 @@ import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
 import { isPodTerminated } from '../pod-state.js';
 import { isLeaseAbandoned, isUnmounting, planAttachments } from './plan.js';
+import { isPoweredOff } from '../../../api/cloud-nodes.js';
 
 /** A node that lost the right to write is waited for; its Lease is read, for it changes every two seconds. */
 const LOOK_MS = 1_000;
@@ -90,12 +91,12 @@ export function attachDetachController(deps: SharedDeps): Controller {
       volume &&
       holder &&
       !nodes.has(holder) &&
-      isLeaseAbandoned(lease, volume, machines.get('', holder), idleMs)
+      isLeaseAbandoned(lease, volume, runningNode(holder), idleMs)
     ) {
       // By way of the Lease: without a majority, or beside a renewal, this is refused.
       await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });
     }
-    const isMounted = (node: string) => isUnmounting(volume, machines.get('', node), idleMs);
+    const isMounted = (node: string) => isUnmounting(volume, runningNode(node), idleMs);
     const plan = planAttachments(volume, nodes, present, holder, isMounted);
     for (const { metadata } of plan.detach) await detach(metadata.name ?? '');
     for (const node of plan.attach) if (volume) await attach(volume, node);
@@ -105,6 +106,12 @@ export function attachDetachController(deps: SharedDeps): Controller {
       for (const pod of users) if (plan.blocked.some(({ node }) => node === pod.spec?.nodeName)) tellBlocked(pod, name);
     }
     return { requeueAfterMs: LOOK_MS };
+  }
+
+  /** A machine that is known to be off is not waited for, like one whose Node was deleted. */
+  function runningNode(name: string): Node | undefined {
+    const node = machines.get('', name);
+    return node && !isPoweredOff(node) ? node : undefined;
   }
 
   function forget(volume: string): void {

@@ -6,6 +6,7 @@ import type { Node, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../../../
 import { controllerRef } from '../claim.js';
 import { REVISION_LABEL } from '../controllerrevision/history.js';
 import { tolerates } from '../nodelifecycle/tolerations.js';
+import { suitsOperatingSystem } from '../../../api/node-kinds.js';
 
 /** Pods of a DaemonSet stay with their node whatever becomes of it. */
 const TOLERATED: readonly Toleration[] = [
@@ -57,6 +58,7 @@ export function placementOf({ spec: set }: DaemonSet): (node: Node) => Fit {
     const { name = '', labels = {} } = metadata;
     if (spec?.nodeName && spec.nodeName !== name) return NEVER;
     if (!selector.every(([key, value]) => Object.hasOwn(labels, key) && labels[key] === value)) return NEVER;
+    if (!suitsOperatingSystem(spec, labels)) return NEVER;
     if (terms && !terms.some((matches) => matches({ name, labels }))) return NEVER;
     const untolerated = (nodeSpec?.taints ?? []).filter(
       (taint) => !tolerations.some((toleration) => tolerates(toleration, taint)),

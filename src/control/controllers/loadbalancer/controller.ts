@@ -22,10 +22,13 @@ import { httpPorts } from './http-ports.js';
 import { stateOf } from './nodes.js';
 import { isOurs, planAddresses, type Assignment } from './plan.js';
 import { POOLS_NAME, POOLS_NAMESPACE, readPools } from './pools.js';
+import { asksForProvider } from '../../../api/cloud-nodes.js';
 
 export interface LoadBalancerOptions {
   /** False leaves all Services to others; true unless told. */
   readonly enabled?: boolean;
+  /** In a cluster with a cloud provider, Services without a class are left to it. */
+  readonly yieldsToCloud?: boolean;
   /** TCP ports that no Service may take from the machines. */
   readonly reservedPorts: ReadonlySet<number>;
   /** Where Ingresses are served when there are any. */
@@ -91,7 +94,10 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
     const { pools, problems } = readPools(poolMap);
     if (poolMap) say(poolMap, 'InvalidAddressPool', problems.join('; '));
     const holderMap = maps.get(POOLS_NAMESPACE, ADDRESS_HOLDERS.name);
-    const mine = services.list().filter(isOurs);
+    const needsClass = options.yieldsToCloud === true && nodes.list().some(asksForProvider);
+    const mine = services
+      .list()
+      .filter((one) => isOurs(one) && (!needsClass || one.spec?.loadBalancerClass !== undefined));
     const objects = {
       ingresses: http.ingresses.list(),
       classes: http.classes.list(),

@@ -4,7 +4,14 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ApiError } from '../../../../src/api/errors.js';
-import { EVENTS, NODES, PODS } from '../../../../src/api/resource.js';
+import {
+  EVENTS,
+  NETWORKPOLICIES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  STORAGECLASSES,
+} from '../../../../src/api/resource.js';
 import type { Event, Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
@@ -68,6 +75,52 @@ describe('the scheduler', () => {
     assert.match(condition('web')?.message ?? '', /untolerated taint \{node\.kubernetes\.io\/unreachable: \}/);
     client.seed<Node>(NODES, node('alive'));
     await until('bound', () => nodeOf('web') === 'alive');
+  });
+
+  it('puts on a Windows node only the pods that ask for one', async () => {
+    client.seed<Node>(NODES, node('windows', {}, { labels: { 'kubernetes.io/os': 'windows' } }));
+    client.seed<Pod>(PODS, pod('plain'));
+    client.seed<Pod>(PODS, pod('by-os', {}, { os: { name: 'windows' } }));
+    client.seed<Pod>(PODS, pod('by-label', {}, { nodeSelector: { 'kubernetes.io/os': 'windows' } }));
+    await until('bound', () => nodeOf('by-os') === 'windows' && nodeOf('by-label') === 'windows');
+    await until('condition', () => condition('plain') !== undefined);
+    assert.match(condition('plain')?.message ?? '', /didn't match Pod's operating system/);
+  });
+
+  it('keeps a pod for Windows off Linux nodes', async () => {
+    client.seed<Node>(NODES, node('linux'));
+    client.seed<Pod>(PODS, pod('web', {}, { os: { name: 'windows' } }));
+    await until('condition', () => condition('web') !== undefined);
+    assert.match(condition('web')?.message ?? '', /didn't match Pod's operating system/);
+  });
+
+  it("keeps pods that need NetworkPolicies or skein's volumes off an upstream kubelet", async () => {
+    client.seed<Node>(NODES, node('upstream', {}, { labels: { 'skein.dev/kubelet': 'upstream' } }));
+    client.seed(NETWORKPOLICIES, {
+      metadata: { namespace: 'default', name: 'deny' },
+      spec: { podSelector: { matchLabels: { app: 'db' } } },
+    });
+    client.seed(STORAGECLASSES, {
+      metadata: { name: 'local' },
+      provisioner: 'volumes.skein.dev',
+      volumeBindingMode: 'WaitForFirstConsumer',
+    });
+    client.seed(PERSISTENTVOLUMECLAIMS, {
+      metadata: { namespace: 'default', name: 'data' },
+      spec: { storageClassName: 'local' },
+    });
+    client.seed<Pod>(PODS, pod('plain'));
+    await until('bound', () => nodeOf('plain') === 'upstream');
+    client.seed<Pod>(PODS, pod('isolated', {}, {}, { app: 'db' }));
+    client.seed<Pod>(
+      PODS,
+      pod('stateful', {}, { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }),
+    );
+    await until('conditions', () => condition('isolated') !== undefined && condition('stateful') !== undefined);
+    assert.match(condition('isolated')?.message ?? '', /does not enforce NetworkPolicies/);
+    assert.match(condition('stateful')?.message ?? '', /cannot mount skein's volumes/);
+    await client.delete(NETWORKPOLICIES, 'default', 'deny');
+    await until('bound', () => nodeOf('isolated') === 'upstream');
   });
 
   it('tries a refused pod again when another pod makes room', async () => {

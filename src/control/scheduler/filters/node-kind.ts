@@ -1,0 +1,57 @@
+/** Keeps pods off nodes that lack what they need: their operating system, or the parts of an agent that an upstream kubelet does not have. */
+import { isUpstreamKubelet, OS_LABEL, suitsOperatingSystem } from '../../../api/node-kinds.js';
+import { policySelecting } from '../../../api/policy-selection.js';
+import { storageClassOf } from '../../../api/quota/usage.js';
+import { claimNamesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import type { Node, Pod } from '../../../api/types/core-v1.js';
+import type { NetworkPolicy } from '../../../api/types/networking-v1.js';
+import type { Lister } from '../../../client/informer.js';
+import type { VolumeLister } from '../volumes/volume-view.js';
+import { OK, refuse, type Filter, type Verdict } from './filter.js';
+
+const WRONG_SYSTEM = refuse("node(s) didn't match Pod's operating system", false);
+const NO_VOLUMES = refuse("node(s) run an upstream kubelet, which cannot mount skein's volumes", false);
+const NO_POLICIES = refuse('node(s) run an upstream kubelet, which does not enforce NetworkPolicies', false);
+
+const UNUSUAL = 'unusual';
+/** An index of the Node informer, by which clusters of Linux agents skip this filter. */
+export const UNUSUAL_NODES = {
+  [UNUSUAL]: ({ metadata: { labels } }: Node) =>
+    isUpstreamKubelet(labels) || (labels?.[OS_LABEL] ?? 'linux') !== 'linux' ? [UNUSUAL] : [],
+};
+
+export interface NodeKindDeps {
+  readonly nodes: Pick<Lister<Node>, 'byIndex'>;
+  readonly policies: Pick<Lister<NetworkPolicy>, 'list'>;
+  readonly volumes: Pick<VolumeLister, 'claims' | 'volumes' | 'classes'>;
+}
+
+function usesOwnVolumes(pod: Pod, { claims, volumes, classes }: NodeKindDeps['volumes']): boolean {
+  return claimNamesOf(pod).some((name) => {
+    const claim = claims.get(pod.metadata.namespace ?? '', name);
+    if (!claim) return false;
+    if (claim.spec?.volumeName) return volumes.get('', claim.spec.volumeName)?.spec?.csi?.driver === SKEIN_DRIVER;
+    return classes.get('', storageClassOf(claim))?.provisioner === SKEIN_DRIVER;
+  });
+}
+
+export function nodeKind({ nodes, policies, volumes }: NodeKindDeps): Filter {
+  const onUpstreamKubelet = (pod: Pod): Verdict => {
+    if (usesOwnVolumes(pod, volumes)) return NO_VOLUMES;
+    return policySelecting(pod, policies.list(pod.metadata.namespace ?? '')) ? NO_POLICIES : OK;
+  };
+  return {
+    name: 'NodeKind',
+    helpedBy: ['node-changed'],
+    prepare({ pod }) {
+      if ((pod.spec?.os?.name ?? 'linux') === 'linux' && nodes.byIndex(UNUSUAL, UNUSUAL).length === 0) return undefined;
+      const upstream = onUpstreamKubelet(pod);
+      return {
+        check({ labels }) {
+          if (!suitsOperatingSystem(pod.spec, labels)) return WRONG_SYSTEM;
+          return isUpstreamKubelet(labels) ? upstream : OK;
+        },
+      };
+    },
+  };
+}
