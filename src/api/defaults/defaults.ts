@@ -2,6 +2,7 @@
 import type { KubeObject } from '../object.js';
 import type { KindInfo, ResourceInfo } from '../schema/registry.js';
 import * as cluster from './cluster.js';
+import { defaultResourceClaim, defaultResourceClaimTemplate } from './devices.js';
 import { defaultFlowSchema, defaultPriorityLevel } from './flowcontrol.js';
 import { defaultPod } from './pod.js';
 import { defaultEndpoints, defaultEndpointSlice, defaultService } from './service.js';
@@ -46,6 +47,8 @@ const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   'networking.k8s.io/NetworkPolicy': of(cluster.defaultNetworkPolicy),
   'rbac.authorization.k8s.io/ClusterRoleBinding': of(cluster.defaultRoleBinding),
   'rbac.authorization.k8s.io/RoleBinding': of(cluster.defaultRoleBinding),
+  'resource.k8s.io/ResourceClaim': of(defaultResourceClaim),
+  'resource.k8s.io/ResourceClaimTemplate': of(defaultResourceClaimTemplate),
   'scheduling.k8s.io/PriorityClass': of(cluster.defaultPriorityClass),
   'storage.k8s.io/CSIDriver': of(cluster.defaultCsiDriver),
   'storage.k8s.io/StorageClass': of(cluster.defaultStorageClass),

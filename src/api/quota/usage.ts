@@ -7,6 +7,7 @@ import { Quantity } from '../quantity.js';
 import { groupResourceOf } from '../resource.js';
 import type { PersistentVolumeClaim, Pod, ResourceQuota, Service } from '../types/core-v1.js';
 import { amountsOf, ONE, type Amounts, type QuantityMap } from './amounts.js';
+import { RESOURCE_CLAIM_EVALUATOR } from './devices.js';
 import { podLimits, podRequests } from './pod-resources.js';
 import { podIsInScope, scopesOf } from './scopes.js';
 
@@ -168,6 +169,7 @@ const IGNORED = new Set([
 /** Undefined for what no quota counts. */
 export function evaluatorOf(group: string, resource: string): QuotaEvaluator | undefined {
   if (IGNORED.has(groupResourceOf({ group, resource }))) return undefined;
+  if (group === 'resource.k8s.io' && resource === 'resourceclaims') return RESOURCE_CLAIM_EVALUATOR;
   return (group === '' ? OWN_EVALUATORS[resource] : undefined) ?? countEvaluator(group, resource);
 }
 

@@ -112,6 +112,7 @@ const BY_RESOURCE: Readonly<Record<string, Record<string, Getter>>> = {
   'apps/replicasets': { 'status.replicas': countAt('status.replicas') },
   'batch/jobs': { 'status.successful': countAt('status.succeeded') },
   'certificates.k8s.io/certificatesigningrequests': fields('spec.signerName'),
+  'resource.k8s.io/resourceslices': fields('spec.nodeName', 'spec.driver'),
 };
 
 /** Those that upstream's cache finds watchers by. */

@@ -46,6 +46,8 @@ const WITH_GENERATION = new Set([
   'networking.k8s.io/IngressClass',
   'networking.k8s.io/NetworkPolicy',
   'policy/PodDisruptionBudget',
+  'resource.k8s.io/DeviceClass',
+  'resource.k8s.io/ResourceSlice',
   'scheduling.k8s.io/PriorityClass',
 ]);
 
@@ -248,6 +250,7 @@ const METADATA_KEPT_BY_STATUS = new Set([
   'apiregistration.k8s.io/APIService',
   'flowcontrol.apiserver.k8s.io/FlowSchema',
   'flowcontrol.apiserver.k8s.io/PriorityLevelConfiguration',
+  'resource.k8s.io/ResourceClaim',
   'storage.k8s.io/VolumeAttachment',
 ]);
 

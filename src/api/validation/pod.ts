@@ -5,6 +5,7 @@ import type { Container, Pod, PodSpec } from '../types/core-v1.js';
 import { validateIp } from './addresses.js';
 import { validateAffinity, validateSpread } from './affinity.js';
 import { validateContainer } from './container.js';
+import { validatePodClaims } from './devices/pods.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
 import { validatePodSecurity } from './security-context.js';
@@ -140,6 +141,7 @@ export function validatePodSpec(errors: FieldErrors, at: string, spec: ReadSpec 
   else errors.oneOf(`${at}.restartPolicy`, spec.restartPolicy, RESTART_POLICIES);
   validateDns(errors, at, spec);
   validateGates(errors, at, spec);
+  validatePodClaims(errors, at, spec);
   validateNames(errors, at, spec);
   validatePodSecurity(errors, at, spec);
   validateAffinity(errors, `${at}.affinity`, spec.affinity);

@@ -10,6 +10,10 @@ import { validateAutoscaler } from './autoscaling.js';
 import * as batch from './batch.js';
 import * as certificates from './certificates.js';
 import * as claims from './claims.js';
+import { validateResourceClaimStatus } from './devices/claim-status.js';
+import * as devices from './devices/claims.js';
+import { validatePodClaimStatuses } from './devices/pods.js';
+import { validateResourceSlice, validateResourceSliceUpdate } from './devices/slices.js';
 import * as cluster from './cluster.js';
 import * as events from './events.js';
 import type { FieldErrors } from './field-errors.js';
@@ -76,7 +80,7 @@ export const RULES: Readonly<Record<string, KindRules>> = {
     ...rules(pod.validatePod, validatePodUpdate),
     create: rule(pod.validatePodCreate),
     status: rule(pod.validatePodStatus),
-    subresources: { ephemeralcontainers: update(validateEphemeralUpdate) },
+    subresources: { ephemeralcontainers: update(validateEphemeralUpdate), status: update(validatePodClaimStatuses) },
   },
   '/PodTemplate': rules(validatePodTemplateObject),
   '/ReplicationController': rules(workloads.validateReplicationController),
@@ -131,6 +135,17 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   'rbac.authorization.k8s.io/ClusterRoleBinding': rules(rbac.validateRoleBinding, rbac.validateRoleBindingUpdate),
   'rbac.authorization.k8s.io/Role': rules(rbac.validateRole),
   'rbac.authorization.k8s.io/RoleBinding': rules(rbac.validateRoleBinding, rbac.validateRoleBindingUpdate),
+  'resource.k8s.io/DeviceClass': rules(devices.validateDeviceClass),
+  'resource.k8s.io/ResourceClaim': {
+    create: rule(devices.validateResourceClaim),
+    update: update(devices.validateSameSpec),
+    subresources: { status: update(validateResourceClaimStatus) },
+  },
+  'resource.k8s.io/ResourceClaimTemplate': {
+    create: rule(devices.validateResourceClaimTemplate),
+    update: update(devices.validateSameSpec),
+  },
+  'resource.k8s.io/ResourceSlice': rules(validateResourceSlice, validateResourceSliceUpdate),
   'scheduling.k8s.io/PriorityClass': rules(policy.validatePriorityClass, policy.validatePriorityClassUpdate),
   'storage.k8s.io/CSIDriver': rules(storage.validateCsiDriver, storage.validateCsiDriverUpdate),
   'storage.k8s.io/CSINode': rules(storage.validateCsiNode, storage.validateCsiNodeUpdate),

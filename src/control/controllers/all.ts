@@ -48,6 +48,7 @@ import { persistentVolumeController } from './persistentvolume/controller.js';
 import { podAutoscalerController, type PodAutoscalerOptions } from './podautoscaler/controller.js';
 import { podGcController, type PodGcOptions } from './podgc/controller.js';
 import { replicaSetController, replicationController, type ReplicaSetOptions } from './replicaset/controller.js';
+import { resourceClaimControllers } from './resourceclaim/controllers.js';
 import { resourceQuotaController } from './resourcequota/controller.js';
 import { serviceAllocationController } from './serviceallocation/controller.js';
 import { serviceAccountController, type ServiceAccountOptions } from './serviceaccount/controller.js';
@@ -204,6 +205,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     snapshotDefinitionsController(deps),
     volumeSnapshotController(deps),
     ephemeralVolumeController(deps),
+    ...resourceClaimControllers(deps),
     claimProtectionController(deps),
     snapshotSourceProtectionController(deps),
     volumeProtectionController(deps),

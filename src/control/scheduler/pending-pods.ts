@@ -19,6 +19,7 @@ const isFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?
 /** Whether everything that decisions depend on is the same: status reports are the most frequent updates. */
 function sameForUs(a: Pod, b: Pod): boolean {
   if (a.metadata.uid !== b.metadata.uid) return false;
+  if (!sameJson(a.status?.resourceClaimStatuses, b.status?.resourceClaimStatuses)) return false;
   if (a.metadata.deletionTimestamp !== b.metadata.deletionTimestamp) return false;
   // Said before the deletion, as a rule; what waits for it needs to know.
   if (a.metadata.deletionTimestamp && isPreemptionVictim(a) !== isPreemptionVictim(b)) return false;

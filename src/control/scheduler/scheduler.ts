@@ -22,6 +22,7 @@ import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { unsupervised, type Supervisor } from '../../client/supervisor.js';
 import { ClusterState } from './cluster-state.js';
+import { DynamicResources } from './devices/dynamic-resources.js';
 import { filtersWith } from './filters/default-filters.js';
 import { reachable } from './filters/reachable.js';
 import { volumeBinding } from './filters/volume-binding.js';
@@ -77,6 +78,7 @@ class Scheduler implements Service {
   };
   private readonly volumes: VolumeView;
   private readonly volumeBinder: VolumeBinder;
+  private readonly devices: DynamicResources;
   private readonly bindings = new Set<Promise<void>>();
   /** Pods that wait for volumes; no more than there are pending pods. */
   private readonly preparing = new Set<Promise<void>>();
@@ -99,6 +101,7 @@ class Scheduler implements Service {
       budgets: new Informer<PodDisruptionBudget>(deps, PODDISRUPTIONBUDGETS, { indexes: BY_NAMESPACE }),
     };
     this.volumes = new VolumeView(deps);
+    this.devices = new DynamicResources(deps);
     const isAlive = (name: string) => this.state.node(name) !== undefined && !deps.unreachable?.().has(name);
     this.volumeBinder = new VolumeBinder(deps, this.volumes, isAlive, options.volumeTimeoutMs);
     const ordinary = filtersWith(
@@ -106,12 +109,12 @@ class Scheduler implements Service {
       volumeRestrictions(this.volumes),
       volumeLimits(this.volumes),
       volumeBinding(this.volumes, isAlive),
-    );
+    ).concat(this.devices.filter);
     const filters = deps.unreachable ? [reachable(deps.unreachable), ...ordinary] : ordinary;
     this.queue = new SchedulingQueue(deps.clock, filters, options);
     this.placer = new Placer({ state: this.state, serviceSelector: (pod) => this.serviceSelector(pod) }, deps.random, {
       filters,
-      scores: DEFAULT_SCORES,
+      scores: [...DEFAULT_SCORES, this.devices.score],
       percentageOfNodesToScore: options.percentageOfNodesToScore,
     });
     this.reporter = new Reporter(deps, {
@@ -150,7 +153,7 @@ class Scheduler implements Service {
   }
 
   private watched() {
-    return [...Object.values(this.informers), ...this.volumes.informers];
+    return [...Object.values(this.informers), ...this.volumes.informers, ...this.devices.view.informers];
   }
 
   private listen(): void {
@@ -186,6 +189,7 @@ class Scheduler implements Service {
       onDelete: waking(() => queue.note('node-changed')),
     });
     this.volumes.onChange(waking(() => queue.note('volume-changed')));
+    this.devices.view.onChange(waking(() => queue.note('device-changed')));
     this.informers.pods.addHandler({
       onUpsert: waking((pod: Pod, previous: Pod | undefined) => pods.upsert(pod, previous)),
       onDelete: waking((pod: Pod) => pods.remove(pod)),
@@ -247,6 +251,7 @@ class Scheduler implements Service {
     const { clock } = this.deps;
     const { info } = entry;
     const began = clock.monotonicMs();
+    this.devices.begin(info);
     const placement = this.placer.place(info);
     this.metrics.decided(placement.ok ? 'scheduled' : 'unschedulable', (clock.monotonicMs() - began) / 1000);
     if (placement.ok) {
@@ -256,12 +261,18 @@ class Scheduler implements Service {
       const nominated = this.state.nominations.remove(info.key);
       if (nominated !== undefined && nominated !== placement.node.name) this.queue.note('pod-removed');
       this.queue.note('pod-placed');
-      const reservation = this.volumeBinder.reserve(info.pod, placement.node);
-      if (reservation) this.prepare(entry, placement.node.name, reservation);
+      const volumes = this.volumeBinder.reserve(info.pod, placement.node);
+      const devices = this.devices.reserve(placement.node);
+      if (volumes || devices)
+        this.prepare(entry, placement.node.name, { VolumeBinding: volumes, DynamicResources: devices });
       else this.startBinding(entry, placement.node.name);
       return;
     }
     const { search } = placement;
+    const givingBack: Promise<void> | undefined = this.devices
+      .refused()
+      ?.finally(() => givingBack && this.preparing.delete(givingBack));
+    if (givingBack) this.preparing.add(givingBack);
     const whyNoRoom = this.preemptor.attempt(entry, search, () => this.wake());
     this.reporter.failed(info.pod, search.text(whyNoRoom), true);
     this.queue.refuse(entry, search.refusing);
@@ -275,19 +286,21 @@ class Scheduler implements Service {
     this.bindings.add(binding);
   }
 
-  /** First the volumes, which may take long: others are bound meanwhile. */
-  private prepare(entry: Entry, nodeName: string, reservation: Reservation): void {
-    const preparing = reservation
-      .bind(this.abort.signal)
+  /** First the volumes and devices, which may take long: others are bound meanwhile. */
+  private prepare(entry: Entry, nodeName: string, reservations: Record<string, Reservation | undefined>): void {
+    const binds = Object.entries(reservations).map(async ([plugin, reservation]) => {
+      await reservation?.bind(this.abort.signal).catch((cause: unknown) => {
+        throw new Error(`running PreBind plugin "${plugin}": ${errorText(cause)}`, { cause });
+      });
+    });
+    const preparing = Promise.all(binds)
       .then(
         () => {
           // The pod may have gone while its volumes were made.
           const { key } = entry.info;
           if (this.state.isAssumed(key) && this.state.placedPod(key) === entry.info) this.startBinding(entry, nodeName);
         },
-        (error: unknown) => {
-          this.notBound(entry, nodeName, error, `running PreBind plugin "VolumeBinding": ${errorText(error)}`);
-        },
+        (error: Error) => this.notBound(entry, nodeName, error.cause, error.message),
       )
       .finally(() => {
         this.preparing.delete(preparing);

@@ -60,7 +60,7 @@ export class SchedulingQueue {
   ) {
     const names = (event: ClusterEvent) =>
       new Set(filters.filter(({ helpedBy }) => helpedBy.includes(event)).map(({ name }) => name));
-    const events: ClusterEvent[] = ['node-changed', 'pod-removed', 'pod-placed', 'volume-changed'];
+    const events: ClusterEvent[] = ['node-changed', 'pod-removed', 'pod-placed', 'volume-changed', 'device-changed'];
     this.helps = new Map(events.map((event) => [event, names(event)]));
   }
 

@@ -19,6 +19,7 @@ import { rbacEscalation } from './rbac-escalation.js';
 import { serviceAccountAdmission, serviceAccountWarnings } from './service-account.js';
 import { podSecurity } from './pod-security/plugin.js';
 import { priorityAdmission } from './priority.js';
+import { resourceClaimAdmission } from './resource-claims.js';
 import { ResourceQuotaAdmission } from './resource-quota.js';
 import { runtimeClass } from './runtime-class.js';
 import { DEFAULT_SERVICE_ALLOCATION, ServiceAllocation, type ServiceAllocationOptions } from './service-allocation.js';
@@ -74,6 +75,7 @@ export function createDefaultAdmission(
     externalIps,
     // Upstream asks while it stores as well.
     rbacEscalation,
+    resourceClaimAdmission,
     authenticationConfiguration,
     // Last: what is refused is not charged.
     new ResourceQuotaAdmission(),

@@ -4,9 +4,11 @@
  */
 import { forbidden } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
+import { semanticEqual } from '../../api/strategy/equality.js';
 import type { TokenRequest } from '../../api/types/authentication-v1.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import type { ResourceSlice } from '../../api/types/resource-v1.js';
 import { nodeNameOf } from '../authz/node/node-identity.js';
 import { podReferences } from '../authz/node/references.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin, Requester } from './admission.js';
@@ -117,6 +119,11 @@ function checkPodStatus({ object, oldObject }: AdmissionAttributes, node: string
   if (!same(next?.metadata.labels, old.metadata.labels, {})) {
     throw refuse(`node ${quoted(node)} cannot update labels through pod status`);
   }
+  // They say which ResourceClaims the node may read.
+  for (const field of ['resourceClaimStatuses', 'extendedResourceClaimStatus'] as const) {
+    if (semanticEqual(next?.status?.[field], old.status?.[field])) continue;
+    throw refuse(`node ${quoted(node)} cannot update resource claim statuses`);
+  }
 }
 
 function checkEviction(attributes: AdmissionAttributes, node: string, lookups: AdmissionLookups, refuse: Refuse): void {
@@ -167,6 +174,9 @@ function check(attributes: AdmissionAttributes, node: string, lookups: Admission
       return checkNode(attributes, node, refuse);
     case 'leases.coordination.k8s.io':
       return checkLease(attributes, node, refuse);
+    case 'resourceslices.resource.k8s.io':
+      if (((attributes.oldObject ?? attributes.object) as Partial<ResourceSlice>).spec?.nodeName === node) return;
+      throw refuse('can only access ResourceSlice with the same NodeName as the requesting node');
     case 'csinodes.storage.k8s.io':
       if ((name || (attributes.object?.metadata.name ?? '')) === node) return;
       throw refuse('can only access CSINode with the same name as the requesting node');
@@ -183,7 +193,7 @@ function nodeOf(user: Requester, refuse: Refuse): string | undefined {
   return node;
 }
 
-const RESOURCES = new Set(['pods', 'nodes', 'persistentvolumeclaims', 'leases', 'csinodes']);
+const RESOURCES = new Set(['pods', 'nodes', 'persistentvolumeclaims', 'leases', 'csinodes', 'resourceslices']);
 
 export const nodeRestriction: AdmissionPlugin = {
   name: 'NodeRestriction',

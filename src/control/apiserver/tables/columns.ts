@@ -22,6 +22,7 @@ import {
   type Column,
 } from './cells.js';
 import { asAutoscalerV2, asCoreEvent, CONFIGURATION_COLUMNS, through } from './configuration-columns.js';
+import { DEVICE_COLUMNS } from './device-columns.js';
 import { summarizePod } from './pod-cells.js';
 
 interface Templated {
@@ -214,6 +215,7 @@ const AUTOSCALER: readonly Column[] = [
 
 export const COLUMNS: Readonly<Record<string, readonly Column[]>> = {
   ...CONFIGURATION_COLUMNS,
+  ...DEVICE_COLUMNS,
   '/namespaces': [col<core.Namespace>('Status', ({ status }) => status?.phase ?? ''), AGE],
   '/nodes': [
     col('Status', nodeStatus),

@@ -18,7 +18,7 @@ export const refuse = (reason: string, resolvable: boolean): Verdict =>
   Object.freeze({ ok: false, reasons: [reason], resolvable });
 
 /** What may have happened to the cluster that makes a refused pod worth another try. */
-export type ClusterEvent = 'node-changed' | 'pod-removed' | 'pod-placed' | 'volume-changed';
+export type ClusterEvent = 'node-changed' | 'pod-removed' | 'pod-placed' | 'volume-changed' | 'device-changed';
 
 export interface Filter {
   readonly name: string;

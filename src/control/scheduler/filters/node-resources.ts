@@ -1,11 +1,12 @@
 /** Requests must fit into what the node has left, and the node must have room for one more pod. */
 import type { Room } from '../node-amounts.js';
 import type { PodInfo } from '../pod-info.js';
+import type { Resources } from '../resources.js';
 import { OK, type Filter, type Verdict } from './filter.js';
 
 export const nodeResources: Filter = {
   name: 'NodeResourcesFit',
-  helpedBy: ['node-changed', 'pod-removed'],
+  helpedBy: ['node-changed', 'pod-removed', 'device-changed'],
   prepare: (pod) => ({ check: (node) => (node.surelyHolds(pod.requests) ? OK : judgeRoom(pod, node)) }),
 };
 
@@ -13,6 +14,9 @@ export const nodeResources: Filter = {
 export function judgeRoom(pod: PodInfo, room: Room): Verdict {
   return fits(pod, room) ? OK : explain(pod, room);
 }
+
+const isClaimed = (requests: Resources, allocatable: Room['allocatable'], name: string) =>
+  requests.claimable?.has(name) === true && !allocatable.scalars?.get(name);
 
 function fits({ requests }: PodInfo, { requested, allocatable, podCount, maxPods }: Room): boolean {
   if (podCount + 1 > maxPods) return false;
@@ -25,6 +29,7 @@ function fits({ requests }: PodInfo, { requested, allocatable, podCount, maxPods
     return false;
   if (requests.scalars) {
     for (const [name, amount] of requests.scalars) {
+      if (isClaimed(requests, allocatable, name)) continue;
       if (amount > (allocatable.scalars?.get(name) ?? 0) - (requested.scalars?.get(name) ?? 0)) return false;
     }
   }
@@ -45,6 +50,7 @@ function explain({ requests }: PodInfo, { requested, allocatable, podCount, maxP
   judge('memory', requests.memory, requested.memory, allocatable.memory);
   judge('ephemeral-storage', requests.ephemeralStorage, requested.ephemeralStorage, allocatable.ephemeralStorage);
   for (const [name, amount] of requests.scalars ?? []) {
+    if (isClaimed(requests, allocatable, name)) continue;
     judge(name, amount, requested.scalars?.get(name) ?? 0, allocatable.scalars?.get(name) ?? 0);
   }
   return { ok: false, reasons, resolvable };

@@ -71,6 +71,12 @@ function nodeAccess(attributes: AuthorizationAttributes, node: string): Authoriz
   return because(`node '${node}' cannot read ${all}, only its own Node object`);
 }
 
+const selectsOwn = ({ fieldSelector = [] }: AuthorizationAttributes, node: string) =>
+  fieldSelector.some(
+    ({ key, operator, values }) =>
+      key === 'spec.nodeName' && operator === 'In' && values.length === 1 && values[0] === node,
+  );
+
 export class NodeAuthorizer implements Authorizer {
   constructor(private readonly pods: NodePods) {}
 
@@ -101,6 +107,10 @@ export class NodeAuthorizer implements Authorizer {
         return readOf(attributes, node, GET, (_node, _namespace, name) => pods.usesVolume(node, name));
       case 'volumeattachments.storage.k8s.io':
         return readOf(attributes, node, GET, (_node, _namespace, name) => pods.isAttachment(node, name));
+      case 'resourceclaims.resource.k8s.io':
+        return readOf(attributes, node, GET, (...of) => pods.usesResourceClaim(...of));
+      case 'resourceslices.resource.k8s.io':
+        return this.resourceSlice(attributes, node);
       case 'serviceaccounts':
         return this.token(attributes, node);
       case 'leases.coordination.k8s.io':
@@ -116,6 +126,16 @@ export class NodeAuthorizer implements Authorizer {
     }
   }
 
+  /** NodeRestriction checks what is created. */
+  private resourceSlice(attributes: AuthorizationAttributes, node: string): AuthorizationDecision {
+    const { verb, subresource, name } = attributes;
+    if (subresource !== '') return because('cannot authorize ResourceSlice subresources');
+    if (verb === 'create') return ALLOW;
+    if (OWN_VERBS.includes(verb)) return this.pods.hasResourceSlice(node, name) ? ALLOW : unrelated(node);
+    if (['list', 'watch', 'deletecollection'].includes(verb) && selectsOwn(attributes, node)) return ALLOW;
+    return because('can only list/watch/deletecollection resourceslices with nodeName field selector');
+  }
+
   private claimStatus({ verb, namespace, name }: AuthorizationAttributes, node: string): AuthorizationDecision {
     if (!['get', 'update', 'patch'].includes(verb)) return because('can only get/update/patch this type');
     if (name === '') return because('No Object name found');
@@ -129,14 +149,10 @@ export class NodeAuthorizer implements Authorizer {
   }
 
   private pod(attributes: AuthorizationAttributes, node: string): AuthorizationDecision {
-    const { verb, subresource, namespace, name, fieldSelector = [] } = attributes;
+    const { verb, subresource, namespace, name } = attributes;
     if (subresource !== '' || !READ.includes(verb)) return byRules(attributes);
     if (verb === 'get') return this.pods.hasPod(node, namespace, name) ? ALLOW : unrelated(node);
-    const isOwn = fieldSelector.some(
-      ({ key, operator, values }) =>
-        key === 'spec.nodeName' && operator === 'In' && values.length === 1 && values[0] === node,
-    );
-    if (isOwn || (name !== '' && this.pods.hasPod(node, namespace, name))) return ALLOW;
+    if (selectsOwn(attributes, node) || (name !== '' && this.pods.hasPod(node, namespace, name))) return ALLOW;
     return because('can only list/watch pods with spec.nodeName field selector');
   }
 }

@@ -2,8 +2,10 @@
  * What a node's pods entitle it to read. Only which pods are on which node is kept; what they refer to is looked up when a
  * node asks, over its own pods (some hundred at most), so that writes of pods cost nothing more than a map entry.
  */
+import { claimNamesOf } from '../../../api/devices/claims.js';
 import { keyOf, type KubeObject } from '../../../api/object.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { ResourceSlice } from '../../../api/types/resource-v1.js';
 import type { VolumeAttachment } from '../../../api/types/storage-v1.js';
 import type { FollowedObjects, ObjectLookup } from '../followed.js';
 import { podReferences, volumeNeedsSecret } from './references.js';
@@ -42,6 +44,15 @@ export class NodePods {
 
   usesClaim(node: string, namespace: string, name: string): boolean {
     return this.some(node, namespace, (pod) => podReferences(pod).claims.has(name));
+  }
+
+  usesResourceClaim(node: string, namespace: string, name: string): boolean {
+    return this.some(node, namespace, (pod) => claimNamesOf(pod as Pod).some((claim) => claim.name === name));
+  }
+
+  hasResourceSlice(node: string, name: string): boolean {
+    const key = { group: 'resource.k8s.io', resource: 'resourceslices', namespace: '', name };
+    return (this.lookup.get(key) as ResourceSlice | undefined)?.spec.nodeName === node;
   }
 
   usesVolume(node: string, name: string): boolean {
