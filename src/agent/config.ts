@@ -11,6 +11,7 @@ import { hasJoined } from '../security/ca/has-identity.js';
 import { parseCidr } from '../base/ipv4.js';
 import { isClusterPrefix } from '../api/cluster-ipv6.js';
 import { canonicalNetwork } from '../node/ingress/emitter.js';
+import { parseOffer } from '../node/devices/offers.js';
 import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
 import { readTextFile } from '../base/text.js';
 import { originPatternProblem } from '../control/apiserver/http/cross-origin.js';
@@ -73,6 +74,22 @@ const httpUrl = z
   .string()
   .refine((text) => URL.canParse(text) && /^https?:$/.test(new URL(text).protocol), 'must be an http or https URL');
 
+/** A list in a file, else separated by commas; `problemOf` says what is wrong with an entry. */
+const lines = (problemOf: (line: string) => unknown) =>
+  z.preprocess(
+    (value) => (typeof value === 'string' ? value.split(',').flatMap((part) => part.trim() || []) : value),
+    z
+      .array(
+        z.string().superRefine((line, context) => {
+          const problem = problemOf(line);
+          if (typeof problem === 'string') context.addIssue({ code: 'custom', message: `"${line}": ${problem}` });
+        }),
+      )
+      .max(64),
+  );
+const handlerProblem = (line: string) =>
+  /^[a-z0-9][-a-z0-9]*=\S+$/.test(line) ? undefined : 'must be HANDLER=PROGRAM or HANDLER=SHIM';
+
 const percent = integer.min(1, 'must be a percentage').max(100, 'must be a percentage');
 const thresholds = z.string().superRefine((text, context) => {
   try {
@@ -128,6 +145,19 @@ export const agentConfigSchema = z.strictObject({
     .string()
     .default('/run/containerd/containerd.sock')
     .describe('Socket of containerd, with the containerd runtime'),
+  runtimeHandlers: lines(handlerProblem)
+    .default([])
+    .describe(
+      'Further RuntimeClass handlers for containerd, as HANDLER=PROGRAM for an OCI runtime or HANDLER=io.containerd.NAME.v2 for a shim',
+    ),
+  devices: lines(parseOffer)
+    .default([])
+    .describe(
+      'Devices that pods can request, as NAME=PATH [as=PATH] [share=NUMBER]. zigbee=/dev/ttyUSB0 offers the resource skein.dev/zigbee',
+    ),
+  offerCdiDevices: flag
+    .default(true)
+    .describe('Offer the devices of the CDI files in /etc/cdi to pods, each kind as a resource such as nvidia.com/gpu'),
   ociRuntime: z
     .string()
     .default('auto')
@@ -201,7 +231,7 @@ export const agentConfigSchema = z.strictObject({
     .regex(/^\/[^:,]+$/, 'must be an absolute path')
     .default('/var/lib/kubelet')
     .describe(
-      "The kubelet directory in which CSI drivers register and mount volumes; it must match the drivers' manifests",
+      'The kubelet directory in which CSI drivers, device plugins and DRA drivers register; it must match their manifests',
     ),
   corsAllowedOrigins: origins
     .default([])

@@ -47,7 +47,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     network && createPolicies({ ...deps, ...settings, nodes, network, servers, runtime: engine }, nodeName);
   const runtime = policies ? guarded(engine, policies) : engine;
   const volumes = createNodeVolumes({ ...deps, nodes, servers }, { ...config, nodeName });
-  const { images, kubelet, registration, eviction } = createPodManagement(
+  const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
     { nodes, runtime, volumes, networking, facts, onStatusChange },
     settings,
@@ -76,6 +76,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
       ...(policies ? [policies.enforcer] : []),
       dns,
       ...volumes.services,
+      ...(devices ? [devices] : []),
       kubelet,
       podLogs.service,
       registration,

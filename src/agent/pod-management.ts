@@ -3,13 +3,14 @@ import { request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../base/clock.js';
 import { launchedCommand } from '../host/launcher.js';
-import type { Node } from '../api/types/core-v1.js';
+import type { Node, Pod } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
 import { HttpPeerImages } from '../node/images/peer-images.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';
+import { createDevices } from './devices.js';
 import { createEviction } from './eviction.js';
 import { dnsIp } from './identity.js';
 import { createKubelet, type NodeDeps } from './kubelet.js';
@@ -42,6 +43,8 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
     { config, nodeName, server: () => labelOf({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }) },
   );
   const machine = { ...facts, pressure: eviction.pressure };
+  const pods = (): Pod[] => kubelet.running().map(({ pod }) => pod);
+  const devices = createDevices(deps, { bootId: facts.bootId, pods, onStatusChange: parts.onStatusChange }, settings);
   const { images, kubelet, registration } = createKubelet(
     {
       ...deps,
@@ -52,6 +55,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,
+      ...(devices ? { devices } : {}),
       ...(proxy.slices ? { endpointDrain: new EndpointDrain(deps.clock, proxy.slices) } : {}),
       ...(network ? { networkProblem: () => (network.ready ? undefined : 'the pod network is not ready') } : {}),
     },
@@ -85,7 +89,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
     },
   );
   eviction.manage(kubelet);
-  return { images, kubelet, registration, eviction };
+  return { images, kubelet, registration, eviction, devices };
 }
 
 const words = (list: string) => list.split(/[\s,]+/).filter((word) => word !== '');

@@ -9,6 +9,11 @@ import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
 import { type NodeDeps } from './kubelet.js';
 
+const handlersOf = ({ runtimeHandlers }: AgentConfig) =>
+  Object.fromEntries(
+    runtimeHandlers.map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),
+  );
+
 export function createRuntime(
   deps: NodeDeps,
   config: AgentConfig,
@@ -25,7 +30,13 @@ export function createRuntime(
     case 'containerd':
       return new ContainerdRuntime(
         { ...deps, ...(network ? { network } : {}) },
-        { address: config.containerdAddress, stateDirectory, scope: nodeName, program: config.ociRuntime },
+        {
+          address: config.containerdAddress,
+          stateDirectory,
+          scope: nodeName,
+          program: config.ociRuntime,
+          handlers: handlersOf(config),
+        },
       );
     case 'process':
       return new ProcessRuntime(deps, { stateDirectory });

@@ -23,6 +23,8 @@ const PLACEHOLDERS: Readonly<Record<string, string>> = {
   dockerHost: 'url',
   containerdAddress: 'path',
   ociRuntime: 'program',
+  runtimeHandlers: 'handler=program,…',
+  devices: 'name=path,…',
   clusterCidr: 'cidr',
   serviceCidr: 'cidr',
   clusterDomain: 'domain',

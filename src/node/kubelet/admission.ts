@@ -40,7 +40,8 @@ function lacking(pod: Pod, active: readonly Pod[], node: Node): Verdict | undefi
     return refuse('pods', 1, active.length, parseQuantity(pods).value);
   }
   for (const [name, available] of Object.entries(allocatable)) {
-    if (name === 'pods') continue;
+    const isClaimed = pod.status?.extendedResourceClaimStatus?.requestMappings.some((one) => one.resourceName === name);
+    if (name === 'pods' || isClaimed) continue;
     const requested = requestOf(pod, name);
     if (requested === 0) continue;
     const used = active.reduce((sum, other) => sum + requestOf(other, name), 0);

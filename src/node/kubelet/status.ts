@@ -256,13 +256,15 @@ export const isOwnCondition = ({ type, reason }: PodCondition): boolean =>
 
 /** This node's newest status over the one the API has: conditions of others (readiness gates) are theirs. */
 export function overlayStatus(theirs: PodStatus, ours: PodStatus): PodStatus {
-  const { nominatedNodeName } = theirs;
+  const { nominatedNodeName, resourceClaimStatuses, extendedResourceClaimStatus } = theirs;
   const own = (ours.conditions ?? []).filter(isOwnCondition);
   const others = (theirs.conditions ?? []).filter((one) => !own.some(({ type }) => type === one.type));
   return {
     ...ours,
     conditions: [...own, ...others.filter(({ type }) => !OWN_CONDITIONS.has(type))],
     ...(nominatedNodeName === undefined ? {} : { nominatedNodeName }),
+    ...(resourceClaimStatuses ? { resourceClaimStatuses } : {}),
+    ...(extendedResourceClaimStatus ? { extendedResourceClaimStatus } : {}),
   };
 }
 
