@@ -157,6 +157,8 @@ async function assemble(
     version: VERSION.gitVersion,
     ...(config.safeMode ? { safeMode: true } : {}),
   });
+  // Before it connects: an agent without this attribute is taken for a release that cannot encrypt.
+  mesh.peerMesh.setAttribute('podNetwork', config.podNetwork);
   const disk = new SealedDisk(new LevelDisk(join(config.dataDir, 'store')), await storeKeyFor(config.dataDir));
   const seal = new WitnessSeal(identity.clusterSecret);
   const storeBase = { ...base, clock: failStopClock(base.clock, watchdog) };
@@ -193,6 +195,7 @@ async function assemble(
     serviceCidr: identity.serviceCidr,
     ipv6,
     certificates,
+    peerMesh: mesh.peerMesh,
     sites,
     peerServers: () =>
       mesh.membership

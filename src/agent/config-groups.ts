@@ -6,7 +6,7 @@ type Key = keyof typeof agentConfigSchema.shape;
 const GROUPS: Readonly<Record<string, readonly Key[]>> = {
   'This machine': ['name', 'dataDir', 'address', 'listenAddress', 'tlsNames', 'join', 'witness', 'mdns', 'niceness'],
   'Node and cloud provider': ['nodeLabels', 'nodeTaints', 'cloudProvider', 'providerId', 'cloudLoadBalancers'],
-  Ports: ['apiPort', 'p2pPort', 'kubeletPort', 'readOnlyPort', 'proxyHealthPort', 'readOnlyDetails'],
+  Ports: ['apiPort', 'p2pPort', 'wireguardPort', 'kubeletPort', 'readOnlyPort', 'proxyHealthPort', 'readOnlyDetails'],
   'Containers, images and volumes': [
     'runtime',
     'dockerHost',
@@ -23,6 +23,8 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'kubeletDir',
   ],
   'Network of pods and Services': [
+    'podNetwork',
+    'mtu',
     'clusterCidr',
     'serviceCidr',
     'ipv6Prefix',

@@ -121,6 +121,10 @@ export const agentConfigSchema = z.strictObject({
     ),
   apiPort: port.default(6443).describe('TCP port of the Kubernetes API (HTTPS)'),
   p2pPort: port.default(7443).describe('TCP port for connections between peers (libp2p)'),
+  wireguardPort: port
+    .min(1, 'must be a port from 1 to 65535')
+    .default(7444)
+    .describe('UDP port of WireGuard, which encrypts pod traffic between machines'),
   kubeletPort: port.default(10_250).describe('TCP port of the kubelet (HTTPS: logs, exec, metrics, images)'),
   readOnlyPort: port.default(10_255).describe("TCP port of the kubelet's read-only HTTP server; 0 disables it"),
   proxyHealthPort: port
@@ -178,6 +182,16 @@ export const agentConfigSchema = z.strictObject({
     .enum(['iptables', 'userspace', 'none'])
     .default('iptables')
     .describe('How the Service proxy forwards traffic'),
+  podNetwork: z
+    .enum(['auto', 'wireguard', 'direct', 'vxlan'])
+    .default('auto')
+    .describe(
+      'How pod traffic travels between machines: auto routes it directly on a shared private link and encrypts it elsewhere, wireguard always encrypts it, direct and vxlan never do',
+    ),
+  mtu: integer
+    .refine((bytes) => bytes === 0 || (bytes >= 576 && bytes <= 65_000), 'must be 0, or from 576 to 65000')
+    .default(0)
+    .describe("MTU of pods in bytes; 0 derives it from the machine's link. Paths that carry less are detected"),
   clusterCidr: cidr.default('10.244.0.0/16').describe('CIDR range for pod addresses; each node gets a /24 of it'),
   serviceCidr: cidr.default('10.96.0.0/12').describe('CIDR range for Service cluster IPs'),
   ipv6Prefix: z

@@ -68,12 +68,16 @@ export function createNodeNetworking(
           events: [settings.kernelEvents, ruleEvents],
           ipv6: settings.ipv6,
           ownAddress: () => address.own,
+          paths: { mesh: settings.peerMesh, random: deps.random, addresses: () => address.all },
           servedPorts,
           recorder,
         },
         {
           nodeName,
           clusterCidr: settings.clusterCidr,
+          mode: config.podNetwork,
+          mtu: config.mtu,
+          wireguardPort: config.wireguardPort,
           stateDir: join(config.dataDir, 'network'),
           hostPorts: [config.apiPort, config.kubeletPort],
           // Other nodes may have the default even where this one has another port, or none.

@@ -1,5 +1,6 @@
 /** What the parts of a node are told about their machine and cluster. */
 import type { KernelEvents } from '../node/network/kernel-events.js';
+import type { PeerMesh } from '../p2p/peer-mesh.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import type { AgentConfig } from './config.js';
@@ -10,7 +11,7 @@ import type { Sites } from './sites.js';
 export interface NodeSettings {
   readonly config: AgentConfig;
   readonly nodeName: string;
-  readonly address: Pick<MachineAddress, 'current' | 'own' | 'onChange'>;
+  readonly address: Pick<MachineAddress, 'current' | 'own' | 'all' | 'onChange'>;
   /** Where the kubelet's server listens. */
   readonly listenHost: string;
   readonly kernelEvents: Pick<KernelEvents<string>, 'onChange'>;
@@ -18,6 +19,7 @@ export interface NodeSettings {
   readonly serviceCidr: string;
   readonly ipv6: ClusterIpv6Setting;
   readonly certificates: Pick<Certificates, 'tls' | 'onRenewal'>;
+  readonly peerMesh: PeerMesh;
   readonly sites: Pick<Sites, 'addresses' | 'servers' | 'forNode'>;
   /** The other live nodes, each with the `host:port` that its kubelet announces. */
   readonly peerServers: () => readonly { readonly name: string; readonly server: string }[];

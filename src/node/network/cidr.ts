@@ -1,8 +1,13 @@
-import type { Cidr } from '../../base/ipv4.js';
+import { firstAddress, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
+import { formatIp, parseIp, type Cidr } from '../../base/ipv4.js';
 import { formatIp6, parseCidr6 } from '../../base/ipv6.js';
 
 /** The node's own address in its pod CIDR: the first. */
 export const gatewayOf = (cidr: Cidr): number => cidr.base + 1;
+
+/** The same of an IPv4 network, as text. */
+export const gatewayAddress = (network: IpNetwork): IpAddress =>
+  formatIp((parseIp(firstAddress(network)) ?? 0) + 1) as IpAddress;
 
 /** The same of an IPv6 network, as text. */
 export function gatewayOf6(network: string): string {

@@ -13,6 +13,7 @@ export interface FirewallSettings {
   /** Ports at which other machines ask this one. */
   readonly tcpPorts: readonly number[];
   readonly vxlanPort: number;
+  readonly wireguardPort?: number | undefined;
   /** Where firewalld keeps what its administrator says. */
   readonly firewalldDir?: string;
 }
@@ -25,11 +26,14 @@ export interface FirewallContext {
   readonly prefix?: string | undefined;
   /** Further TCP ports, at which clients ask this machine now. */
   readonly served?: Iterable<number> | undefined;
+  /** While there is a tunnel. */
+  readonly wireguardPort?: number | undefined;
 }
 
 /** `6443/tcp` */
-const neededPorts = ({ tcpPorts, vxlanPort }: FirewallSettings): string[] => [
+const neededPorts = ({ tcpPorts, vxlanPort, wireguardPort }: FirewallSettings): string[] => [
   ...tcpPorts.map((port) => `${port}/tcp`),
+  ...(wireguardPort === undefined ? [] : [`${wireguardPort}/udp`]),
   `${vxlanPort}/udp`,
 ];
 
@@ -73,8 +77,15 @@ export class Firewall {
    * Lets pods through, and returns in one line what a person has to do; undefined when there is nothing. `saved`: the filter table of
    * iptables.
    */
-  async admit(saved: string, { uplink, prefix, served = [] }: FirewallContext = {}): Promise<string | undefined> {
-    const settings = { ...this.settings, tcpPorts: [...new Set([...this.settings.tcpPorts, ...served])] };
+  async admit(
+    saved: string,
+    { uplink, prefix, served = [], wireguardPort }: FirewallContext = {},
+  ): Promise<string | undefined> {
+    const settings = {
+      ...this.settings,
+      wireguardPort,
+      tcpPorts: [...new Set([...this.settings.tcpPorts, ...served])],
+    };
     const ranges = [this.settings.clusterCidr, ...(prefix === undefined ? [] : [prefix])];
     if (!(await this.firewalld.isOn())) {
       const missing = await this.missingInNftables({ bridge: settings.bridge, ranges, ports: neededPorts(settings) });

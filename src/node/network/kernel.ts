@@ -2,8 +2,17 @@
 import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import type { Iproute } from '../../host/network-languages.js';
 import { complaintOf } from '../../host/rejected-input.js';
-import { planIptablesRemoval } from './packet-filter.js';
-import { ROUTE_PROTOCOL, type NetworkSettings, type Observed, type ObservedIpv6 } from './model.js';
+import { planIptables, planIptablesRemoval } from './packet-filter.js';
+import {
+  isTunnelDevice,
+  PROBE_RULE_PRIORITY,
+  PROBE_TABLES,
+  ROUTE_PROTOCOL,
+  type NetworkSettings,
+  type Observed,
+  type ObservedIpv6,
+  type ObservedRoute,
+} from './model.js';
 import { hasIpv6, ipv6SysctlKeys, type Ipv6Plan } from './plan-ipv6.js';
 import { sysctlKeys, type NetworkPlan } from './plan.js';
 
@@ -23,11 +32,20 @@ interface IpAddr {
 /** `ip -j` prints nothing at all for an empty list. */
 const parse = <T>(text: string): readonly T[] => (text.trim() === '' ? [] : (JSON.parse(text) as readonly T[]));
 
-const parseRoutes = (text: string) =>
-  parse<{ dst: string; gateway?: string; dev?: string }>(text).map(({ dst, gateway, dev }) => ({ dst, gateway, dev }));
+export const parseRoutes = (text: string): ObservedRoute[] =>
+  parse<ObservedRoute & { metrics?: { mtu?: number }[] }>(text).map(({ dst, gateway, dev, type, table, metrics }) => ({
+    dst,
+    gateway,
+    dev,
+    type,
+    table: table === undefined ? undefined : String(table),
+    mtu: metrics?.[0]?.mtu,
+  }));
 
 const parseNeighbours = (text: string) =>
   new Map(parse<{ dst: string; lladdr?: string }>(text).map(({ dst, lladdr }) => [dst, lladdr ?? '']));
+
+type Program = 'iptables' | 'ip6tables';
 
 export class Kernel {
   constructor(
@@ -35,18 +53,17 @@ export class Kernel {
     private readonly settings: NetworkSettings,
   ) {}
 
-  /** `withIpv6`: it is looked at too, where the kernel has it. */
-  async observe(withIpv6 = false): Promise<Observed> {
+  /** `withIpv6`: it is looked at too, where the kernel has it. The iptables rules of `known` are taken unread: there may be very many. */
+  async observe(withIpv6 = false, known?: Observed): Promise<Observed> {
     const { command, settings } = this;
     const run = (program: string, ...args: string[]) => runOrThrow(command, program, args);
-    const [links, routes, filter, nat, sysctls] = await Promise.all([
+    const [links, routes, iptables] = await Promise.all([
       run('ip', '-j', 'addr', 'show'),
       run('ip', '-j', '-4', 'route', 'show', 'proto', String(ROUTE_PROTOCOL)),
-      run('iptables-save', '-t', 'filter'),
-      run('iptables-save', '-t', 'nat'),
-      this.sysctls(sysctlKeys(settings)),
+      known?.iptables ?? this.rules('iptables'),
     ]);
     const found = parse<IpAddr>(links);
+    const sysctls = await this.sysctls(sysctlKeys(settings, found.map(({ ifname }) => ifname).filter(isTunnelDevice)));
     const tunnel = found.some(({ ifname }) => ifname === settings.vxlanDevice);
     const [neighbours, forwarding] = tunnel
       ? await Promise.all([
@@ -67,13 +84,16 @@ export class Kernel {
       forwarding: new Map(
         parse<{ mac: string; dst?: string }>(forwarding).flatMap(({ mac, dst }) => (dst ? [[mac, dst] as const] : [])),
       ),
-      iptables: filter + nat,
+      iptables,
       sysctls,
-      ipv6: withIpv6 ? await this.observeIpv6(found) : undefined,
+      ipv6: withIpv6 ? await this.observeIpv6(found, known?.ipv6) : undefined,
     };
   }
 
-  private async observeIpv6(links: readonly IpAddr[]): Promise<ObservedIpv6 | undefined> {
+  private async observeIpv6(
+    links: readonly IpAddr[],
+    known: ObservedIpv6 | undefined,
+  ): Promise<ObservedIpv6 | undefined> {
     const { command, settings } = this;
     const sysctls = await this.sysctls(
       ipv6SysctlKeys(
@@ -84,11 +104,10 @@ export class Kernel {
     if (!hasIpv6(sysctls)) return undefined;
     const run = (program: string, ...args: string[]) => runOrThrow(command, program, args);
     const tunnel = links.some(({ ifname }) => ifname === settings.vxlanDevice);
-    const [routes, neighbours, filter, nat] = await Promise.all([
+    const [routes, neighbours, iptables] = await Promise.all([
       run('ip', '-j', '-6', 'route', 'show', 'proto', String(ROUTE_PROTOCOL)),
       tunnel ? run('ip', '-j', '-6', 'neigh', 'show', 'dev', settings.vxlanDevice, 'nud', 'permanent') : '',
-      run('ip6tables-save', '-t', 'filter'),
-      run('ip6tables-save', '-t', 'nat'),
+      known?.iptables ?? this.rules('ip6tables'),
     ]);
     const global = ({ family, scope }: IpAddr['addr_info'][number]) => family === 'inet6' && scope === 'global';
     return {
@@ -100,7 +119,7 @@ export class Kernel {
       ),
       routes: parseRoutes(routes),
       neighbours: parseNeighbours(neighbours),
-      iptables: filter + nat,
+      iptables,
       sysctls,
     };
   }
@@ -139,10 +158,24 @@ export class Kernel {
     if (iptables) await runOrThrow(command, 'ip6tables-restore', ['--noflush', '-w', '5'], { input: iptables });
   }
 
+  /** Clamps the TCP segment size to each route's MTU. Apart from the other rules, because the kernel may lack the module. */
+  async clampMss(program: Program, clusterCidr: string, podCidr: string): Promise<void> {
+    const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle']);
+    const input = planIptables({ ...this.settings, clusterCidr }, podCidr, saved, ['mangle']);
+    if (input) await runOrThrow(this.command, `${program}-restore`, ['--noflush', '-w', '5'], { input });
+  }
+
   /** Removes devices, routes and chains. What is already gone is fine. */
   async remove(): Promise<void> {
     const { command, settings } = this;
-    await command.run('ip', ['-4', 'route', 'flush', 'proto', String(ROUTE_PROTOCOL)]);
+    await command.run('ip', ['-4', 'route', 'flush', 'table', 'all', 'proto', String(ROUTE_PROTOCOL)]);
+    await command.run('ip', ['-6', 'route', 'flush', 'proto', String(ROUTE_PROTOCOL)]);
+    for (const table of Object.values(PROBE_TABLES)) {
+      await command.run('ip', ['rule', 'del', 'pref', String(PROBE_RULE_PRIORITY), 'lookup', String(table)]);
+    }
+    for (const { ifname } of parse<IpAddr>(await runOrThrow(command, 'ip', ['-j', 'link', 'show']))) {
+      if (isTunnelDevice(ifname)) await command.run('ip', ['link', 'del', ifname]);
+    }
     await command.run('ip', ['link', 'del', settings.vxlanDevice]);
     await command.run('ip', ['link', 'del', settings.bridge]);
     await this.removeChains('iptables');
@@ -150,12 +183,14 @@ export class Kernel {
     if (hasIpv6(await this.sysctls(ipv6SysctlKeys(settings, [])))) await this.removeChains('ip6tables');
   }
 
-  private async removeChains(program: 'iptables' | 'ip6tables'): Promise<void> {
+  private async rules(program: Program): Promise<string> {
+    const tables = ['filter', 'nat'].map((table) => runOrThrow(this.command, `${program}-save`, ['-t', table]));
+    return (await Promise.all(tables)).join('');
+  }
+
+  private async removeChains(program: Program): Promise<void> {
     const { command } = this;
-    const saved = await Promise.all(
-      ['filter', 'nat'].map((table) => runOrThrow(command, `${program}-save`, ['-t', table])),
-    );
-    const text = planIptablesRemoval(saved.join(''));
+    const text = planIptablesRemoval(await runOrThrow(command, `${program}-save`, []));
     if (text) await runOrThrow(command, `${program}-restore`, ['--noflush', '-w', '5'], { input: text });
   }
 

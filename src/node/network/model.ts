@@ -8,11 +8,50 @@ export const ROUTE_PROTOCOL = 83;
 /** Bytes that VXLAN adds over IPv4 (RFC 7348: 14 + 8 + 8 + 20). */
 export const VXLAN_OVERHEAD_BYTES = 50;
 
-export type RouteMode = 'auto' | 'direct' | 'vxlan';
+export const IPV6_MIN_MTU = 1280;
+
+/** The setting `podNetwork`, safest first. Two nodes with different modes use the safer one. */
+export const ROUTE_MODES = ['wireguard', 'auto', 'vxlan', 'direct'] as const;
+export type RouteMode = (typeof ROUTE_MODES)[number];
+
+/** How a packet leaves this machine for another node: see `PathKind`. */
+export const CARRIERS = ['direct', 'vxlan', 'wireguard', 'stream'] as const;
+export type Carrier = (typeof CARRIERS)[number];
+
+/** UDP ports of probes, at the nodes' addresses in their pod CIDRs, and the routing tables that they select. */
+export const PROBE_PORTS: Readonly<Record<Carrier, number>> = {
+  direct: 7445,
+  vxlan: 7446,
+  wireguard: 7447,
+  stream: 7448,
+};
+export const PROBE_TABLES: Readonly<Record<Carrier, number>> = {
+  direct: 8301,
+  vxlan: 8302,
+  wireguard: 8303,
+  stream: 8304,
+};
+export const PROBE_RULE_PRIORITY = 83;
+
+/** The start of the names of WireGuard devices. */
+export const TUNNEL_PREFIX = 'skein-w';
+export const isTunnelDevice = (name: string): boolean => name.startsWith(TUNNEL_PREFIX);
+
+/** Names of the WireGuard devices that exist. */
+export interface TunnelDevices {
+  readonly wireguard?: string | undefined;
+  readonly stream?: string | undefined;
+}
+
+export interface Route {
+  readonly carrier: Carrier;
+  /** The node that packets are handed to, if not their own. */
+  readonly relay?: Peer;
+  readonly mtu?: number | undefined;
+}
 
 export interface NetworkSettings {
   readonly clusterCidr: string;
-  /** `direct`: routes over the nodes' own addresses. `vxlan`: always encapsulate. `auto`: direct where on-link. */
   readonly mode: RouteMode;
   readonly bridge: string;
   readonly vxlanDevice: string;
@@ -32,7 +71,13 @@ export interface Peer {
   readonly podCIDR: IpNetwork;
   /** Its IPv6 network, in a cluster that has both families. */
   readonly podCIDR6?: IpNetwork;
+  /** The route that was chosen for it, or null for none. Absent where nothing probes: its address and the mode decide then. */
+  readonly route?: Route | null;
+  /** VXLAN to it is being probed, whatever its route. */
+  readonly probesVxlan?: boolean;
 }
+
+export type Routed = Peer & { readonly route: Route };
 
 /** This node. */
 export interface Self {
@@ -42,12 +87,18 @@ export interface Self {
   readonly own?: string;
   readonly podCIDR: string;
   readonly ipv6?: Ipv6Network;
+  readonly devices?: TunnelDevices | undefined;
 }
 
 export interface ObservedRoute {
   readonly dst: string;
   readonly gateway: string | undefined;
   readonly dev: string | undefined;
+  readonly mtu?: number | undefined;
+  /** `unreachable`; absent for an ordinary route. */
+  readonly type?: string | undefined;
+  /** Absent for the main table. */
+  readonly table?: string | undefined;
 }
 
 export interface ObservedLink {

@@ -2,16 +2,13 @@
  * The pod network of one node: a bridge with this node's pod CIDR, and routes to every other node's, learnt from Node
  * objects. One level-triggered loop: whatever changed, it compares the kernel with what must be and mends the difference,
  * also on an interval in case others changed it.
- *
- * The node's pod CIDR is remembered on disk, so that a machine that boots alone connects its pods again.
  */
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from '../../host/command.js';
-import type { Iproute } from '../../host/network-languages.js';
 import { formatIp, parseCidr, type Cidr } from '../../base/ipv4.js';
-import type { Clock } from '../../base/clock.js';
+import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -22,16 +19,15 @@ import { ProblemReporter, type ProblemReporterDeps } from '../../client/problem-
 import { address6, type ClusterIpv6 } from '../../api/cluster-ipv6.js';
 import { attachedAddresses, attachSandbox, detachSandbox, type Attachment } from './attachment.js';
 import { gatewayOf, gatewayOf6 } from './cidr.js';
-import { Firewall } from './firewall.js';
+import { loadIdentity, saveIdentity, type Identity } from './identity.js';
 import { AddressPool } from './ipam.js';
 import type { KernelEvents } from './kernel-events.js';
-import { Kernel } from './kernel.js';
-import type { Ipv6Network, NetworkSettings, Peer, RouteMode } from './model.js';
+import type { NetworkSettings, Peer, RouteMode } from './model.js';
 import type { Netlink } from './netlink/relay.js';
-import type { Ipv6Plan } from './plan-ipv6.js';
-import { OtherBackend } from './other-backend.js';
+import type { PathManager, PathSupport } from './paths/manager.js';
+import type { PathStatus, PathView } from './paths/status.js';
 import { internalIp, ipv6CidrOf, peerOf } from './peers.js';
-import { planNetwork, podMtu, uplinkOf } from './plan.js';
+import { Reconciler } from './reconciler.js';
 
 export interface NetworkOptions {
   readonly nodeName: string;
@@ -49,6 +45,8 @@ export interface NetworkOptions {
   readonly vni?: number;
   /** UDP port of VXLAN; 8472 unless told. */
   readonly vxlanPort?: number;
+  /** UDP port of WireGuard; 7444 unless told. */
+  readonly wireguardPort?: number;
   /** See `NetworkSettings`; none unless told. */
   readonly hostPorts?: readonly number[];
   /** See `NetworkSettings`; none unless told. */
@@ -78,6 +76,8 @@ export interface NetworkDeps extends ProblemReporterDeps {
   readonly ownAddress?: () => string;
   /** The cluster's IPv6, once it has one; without this it never does. */
   readonly ipv6?: { readonly current: ClusterIpv6 | undefined; onChange(listener: () => void): () => void };
+  /** What probes and tunnels need. Without it, routes go by the nodes' addresses and nothing is encrypted. */
+  readonly paths?: PathSupport;
   /** Called with the bridge's address when the bridge was made or found in place, and when {@link NodeNetwork.address6} changes. */
   readonly onReady?: (gateway: string) => void;
 }
@@ -91,31 +91,26 @@ const KEY = 'network';
 /** Time until a change is verified, in milliseconds. */
 const SETTLE_MS = 1000;
 const RELAY_FILE = 'netlink-relay';
-const CIDR_FILE = 'pod-cidr.json';
-
-interface Identity {
-  readonly podCIDR: string;
-  readonly address: string;
-  readonly ipv6?: Ipv6Network;
-}
+const WIREGUARD_PORT = 7444;
 
 export { internalIp };
 
 /** Implements `PodNetwork` of node/runtime. `attach` and `detach` may overlap for different sandboxes. */
-export class NodeNetwork implements Service {
+export class NodeNetwork implements Service, PathView {
   readonly name = 'network';
   private readonly settings: NetworkSettings;
-  private readonly kernel: Kernel;
-  private readonly otherBackend: OtherBackend;
-  private readonly firewall: Firewall;
-  private advice: string | undefined;
+  private readonly reconciler: Reconciler;
+  private pathManager: PathManager | undefined;
+  private readonly pathListeners = new Set<() => void>();
+  /** What has asked for the next pass. */
+  private readonly causes = new Set<'path' | 'other'>();
+  private verifiedMs = -Infinity;
   private readonly pool: AddressPool;
   private readonly controller: Controller;
   private netlink: (Netlink & { close(): void }) | undefined;
   private identity: Identity | undefined;
   private mtu: number | undefined;
   private hasIpv6 = false;
-  private ipv6Problem: string | undefined;
   private told6: string | undefined;
   /** Of this run, by sandbox. */
   private readonly attached = new Map<string, { readonly pid: number; readonly addresses: readonly string[] }>();
@@ -138,16 +133,17 @@ export class NodeNetwork implements Service {
       mtu: options.mtu ?? 0,
     };
     this.problems = new ProblemReporter(deps);
-    this.kernel = new Kernel(deps.command, this.settings);
-    this.otherBackend = new OtherBackend(deps.command, this.settings);
-    this.firewall = new Firewall(deps.command, { ...this.settings, tcpPorts: options.openPorts ?? [] });
+    const ports = { tcp: options.openPorts ?? [], wireguard: options.wireguardPort ?? WIREGUARD_PORT };
+    this.reconciler = new Reconciler(deps, this.settings, ports);
     this.pool = new AddressPool(join(options.stateDir, 'addresses'));
     this.controller = new Controller(deps, {
       name: 'network',
       waitFor: [],
       reconcile: async () => {
-        const changed = await this.apply();
         const verifyMs = options.verifyIntervalMs ?? 30_000;
+        const isOnlyPath = this.causes.has('path') && !this.causes.has('other');
+        this.causes.clear();
+        const changed = await this.apply(isOnlyPath && deps.clock.monotonicMs() - this.verifiedMs < verifyMs);
         // Others (the proxy, Docker) write at the same time as we do when a machine starts: look again soon.
         return { requeueAfterMs: changed ? Math.min(SETTLE_MS, verifyMs) : verifyMs };
       },
@@ -168,14 +164,14 @@ export class NodeNetwork implements Service {
         reason: errorText(error),
       });
     }
-    this.identity = await this.remembered();
-    const wake = () => this.controller.queue.add(KEY);
+    this.identity = await loadIdentity(this.options.stateDir, this.deps.log);
+    const wake = () => this.wake('other');
     this.deps.nodes.addHandler({ onUpsert: wake, onDelete: wake });
     // Routes are lost when programs tidy up (systemd-networkd at each start), and with the address that they leave by.
     const ignore = [...(this.deps.events ?? []), this.deps.ipv6].map((source) => source?.onChange(wake));
     this.ignoreEvents = () => ignore.forEach((stop) => stop?.());
     if (this.identity) {
-      await this.apply().catch((error: unknown) => {
+      await this.apply(false).catch((error: unknown) => {
         this.deps.log.warn('the pod network is not ready yet; trying again', { error: errorText(error) });
       });
     }
@@ -187,14 +183,23 @@ export class NodeNetwork implements Service {
   async stop(): Promise<void> {
     this.ignoreEvents();
     await this.controller.stop();
+    this.pathManager?.stop();
+    this.pathManager = undefined;
     this.netlink?.close();
   }
 
   /** Removes everything made in the kernel. For decommissioning; call it after {@link stop}. */
   async cleanup(): Promise<void> {
-    await this.firewall.withdraw();
-    await this.kernel.remove();
-    for (const program of ['iptables', 'ip6tables'] as const) await this.otherBackend.remove(program);
+    await this.reconciler.remove();
+  }
+
+  paths(): readonly PathStatus[] {
+    return this.pathManager?.paths() ?? [];
+  }
+
+  onPathChange(listener: () => void): Cancel {
+    this.pathListeners.add(listener);
+    return () => void this.pathListeners.delete(listener);
   }
 
   /** True once pods can be attached. */
@@ -286,52 +291,42 @@ export class NodeNetwork implements Service {
     return ipv6 && second ? { gateway: gatewayOf6(ipv6.podCIDR), address: second } : undefined;
   }
 
-  private async apply(): Promise<boolean> {
+  private wake(cause: 'path' | 'other'): void {
+    this.causes.add(cause);
+    this.controller.queue.add(KEY);
+  }
+
+  private async apply(isUrgent: boolean): Promise<boolean> {
     const identity = await this.refreshIdentity();
     if (!identity) return false;
-    const observed = await this.kernel.observe(identity.ipv6 !== undefined);
-    const own = this.deps.ownAddress?.() ?? identity.address;
-    const unrouted = new Map<string, string>();
-    const plan = planNetwork(this.settings, { ...identity, own }, this.peers(identity, unrouted), observed);
-    for (const { peer, reason } of plan.unreachable) unrouted.set(peer, reason);
-    const refused = await this.kernel.execute(plan);
-    for (const [peer, complaint] of refused) unrouted.set(peer, complaint);
-    await this.otherBackend.admit('iptables', this.settings.clusterCidr, identity.podCIDR);
-    const changedIpv6 = await this.applyIpv6(identity, plan.ipv6);
-    const uplink = uplinkOf(observed.links, own);
-    const advice = await this.firewall.admit(observed.iptables, {
-      uplink: uplink?.name,
-      prefix: identity.ipv6?.prefix,
-      served: await this.deps.servedPorts?.(),
-    });
-    if (advice !== undefined && advice !== this.advice) this.deps.log.warn(advice);
-    this.advice = advice;
+    const self = { ...identity, own: this.deps.ownAddress?.() ?? identity.address };
+    const invalid = new Map<string, string>();
+    const peers = this.peers(identity, invalid);
+    if (peers?.length) this.pathManager ??= await this.startPathManager();
+    const outcome = await this.reconciler.run({ self, peers, paths: this.pathManager, isUrgent });
+    if (!isUrgent) this.verifiedMs = this.deps.clock.monotonicMs();
     const wasReady = this.ready;
-    this.mtu = podMtu(this.settings, uplink);
+    this.mtu = outcome.podMtu;
+    this.hasIpv6 = outcome.hasIpv6;
     const cidr = parseCidr(identity.podCIDR);
     const had6 = this.told6;
     this.told6 = this.address6;
     if (cidr && (!wasReady || this.told6 !== had6)) this.deps.onReady?.(formatIp(gatewayOf(cidr)));
-    this.reportUnrouted(unrouted);
-    const isStuck = (line: Iproute) => refused.has(plan.owners.get(line) ?? '');
-    return ![...plan.ip, ...plan.fdb].every(isStuck) || plan.sysctls.length > 0 || plan.iptables !== '' || changedIpv6;
+    this.reportUnrouted(new Map([...invalid, ...outcome.unrouted]));
+    return outcome.changed;
   }
 
-  /** Whatever is wrong with it, pods have IPv4. True when something had to be done. */
-  private async applyIpv6({ ipv6 }: Identity, plan: Ipv6Plan | undefined): Promise<boolean> {
-    let problem = ipv6 && !plan ? 'the kernel of this machine has none' : undefined;
-    try {
-      if (plan) await this.kernel.executeIpv6(plan);
-      if (plan && ipv6) await this.otherBackend.admit('ip6tables', ipv6.prefix, ipv6.podCIDR);
-    } catch (error) {
-      problem = errorText(error);
-    }
-    this.hasIpv6 = plan !== undefined && problem === undefined;
-    if (problem !== undefined && problem !== this.ipv6Problem) {
-      this.deps.log.warn('pods of this node get no IPv6 addresses', { reason: problem });
-    }
-    this.ipv6Problem = problem;
-    return plan !== undefined && (plan.ip.length + plan.sysctls.length > 0 || plan.iptables !== '');
+  /** Loaded on demand: a single machine needs none of it. */
+  private async startPathManager(): Promise<PathManager | undefined> {
+    const { paths, clock, log, command } = this.deps;
+    if (!paths) return undefined;
+    const { nodeName, stateDir, wireguardPort: port = WIREGUARD_PORT } = this.options;
+    const onStatusChange = () => this.pathListeners.forEach((listener) => listener());
+    const manager = await import('./paths/manager.js');
+    return manager.PathManager.start(
+      { ...paths, clock, log, command, wake: () => this.wake('path'), onStatusChange },
+      { nodeName, stateDir, port, settings: this.settings },
+    );
   }
 
   /** Routes are taken away only once the whole list of nodes is known. */
@@ -367,23 +362,8 @@ export class NodeNetwork implements Service {
     const ipv6 = prefix !== undefined && podCIDR6 !== undefined ? { prefix, podCIDR: podCIDR6 } : undefined;
     const identity: Identity = { podCIDR, address, ...(ipv6 ? { ipv6 } : {}) };
     if (isDeepStrictEqual(identity, this.identity)) return identity;
-    const file = join(this.options.stateDir, CIDR_FILE);
-    await writeFile(`${file}.new`, JSON.stringify(identity));
-    await rename(`${file}.new`, file);
+    await saveIdentity(this.options.stateDir, identity);
     this.identity = identity;
     return identity;
-  }
-
-  private async remembered(): Promise<Identity | undefined> {
-    try {
-      const value = JSON.parse(await readFile(join(this.options.stateDir, CIDR_FILE), 'utf8')) as Partial<Identity>;
-      const { podCIDR, address, ipv6 } = value;
-      return podCIDR && address ? { podCIDR, address, ...(ipv6 ? { ipv6 } : {}) } : undefined;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
-        this.deps.log.warn('the saved pod CIDR is unreadable and is ignored', { error: errorText(error) });
-      }
-      return undefined;
-    }
   }
 }

@@ -5,20 +5,38 @@
  * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this machine itself, DNS
  * above all, is delivered (INPUT).
  */
-import { requireNetwork } from '../../base/ip-address.js';
+import { hostNetwork, requireNetwork, type IpAddress } from '../../base/ip-address.js';
 import { ipt, iptablesComment, type Iptables } from '../../host/network-languages.js';
-import type { NetworkSettings } from './model.js';
+import { PROBE_PORTS, TUNNEL_PREFIX, type NetworkSettings } from './model.js';
 
 interface OwnChain {
-  readonly table: 'filter' | 'nat';
+  readonly table: 'filter' | 'nat' | 'mangle';
   readonly chain: string;
-  /** The built-in chain that leads into it. */
-  readonly hook: string;
+  /** The built-in chain that leads into it, unless one of ours does. */
+  readonly hook?: string;
   /** In the spelling of `iptables-save`, so that what is there can be compared as text. */
   readonly rules: readonly Iptables[];
 }
 
-export type FilterSettings = Pick<NetworkSettings, 'clusterCidr' | 'bridge' | 'hostPorts' | 'unmasqueradedPorts'>;
+export interface FilterSettings extends Pick<
+  NetworkSettings,
+  'clusterCidr' | 'bridge' | 'hostPorts' | 'unmasqueradedPorts'
+> {
+  /** While there is a VXLAN device: the only addresses that may send to it. */
+  readonly vxlan?: { readonly port: number; readonly nodes: readonly IpAddress[] } | undefined;
+}
+
+const VXLAN_CHAINS = ['SKEIN-VXLANIN', 'SKEIN-VXLANOUT'] as const;
+
+/** VXLAN has no authentication. Pods must not send to it either: masqueraded, they would pass for their node. */
+function vxlanChains(nodes: readonly IpAddress[]): OwnChain[] {
+  const hosts = [...new Set(nodes)].toSorted().map(hostNetwork);
+  const fromNodes = hosts.map((host) => ipt`-A SKEIN-VXLANIN -s ${host} -j RETURN`);
+  return [
+    { table: 'filter', chain: VXLAN_CHAINS[0], rules: [...fromNodes, ipt`-A SKEIN-VXLANIN -j DROP`] },
+    { table: 'filter', chain: VXLAN_CHAINS[1], rules: hosts.map((host) => ipt`-A SKEIN-VXLANOUT -d ${host} -j DROP`) },
+  ];
+}
 
 const DNS_PORT = 53;
 
@@ -28,7 +46,10 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
   const asked = ipt.list([DNS_PORT, ...settings.hostPorts], ',');
   const note = iptablesComment('skein services for pods');
   const isIpv6 = podCidr.includes(':');
+  const { vxlan } = settings;
+  const probes = ipt`${PROBE_PORTS.direct}:${PROBE_PORTS.stream}`;
   return [
+    ...(vxlan ? vxlanChains(vxlan.nodes) : []),
     {
       table: 'filter',
       chain: 'SKEIN-INPUT',
@@ -41,6 +62,14 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
           (protocol) =>
             ipt`-A SKEIN-INPUT -s ${clusterCidr} -p ${protocol} -m ${protocol} --dport ${DNS_PORT} ${note} -j ACCEPT`,
         ),
+        // Other nodes reach this one's servers through the tunnels.
+        ipt`-A SKEIN-INPUT -i ${ipt.identifier(TUNNEL_PREFIX)}+ -p tcp -m multiport --dports ${asked} ${note} -j ACCEPT`,
+        ...(isIpv6
+          ? []
+          : [
+              ipt`-A SKEIN-INPUT -s ${clusterCidr} -p udp -m udp --dport ${probes} ${iptablesComment('skein probes')} -j ACCEPT`,
+            ]),
+        ...(vxlan ? [ipt`-A SKEIN-INPUT -p udp -m udp --dport ${vxlan.port} -j SKEIN-VXLANIN`] : []),
         // By ICMP pods find their gateway (RFC 4861).
         ...(isIpv6 ? [ipt`-A SKEIN-INPUT -i ${bridge} -p ipv6-icmp ${note} -j ACCEPT`] : []),
       ],
@@ -50,6 +79,7 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
       chain: 'SKEIN-FORWARD',
       hook: 'FORWARD',
       rules: [
+        ...(vxlan ? [ipt`-A SKEIN-FORWARD -i ${bridge} -p udp -m udp --dport ${vxlan.port} -j SKEIN-VXLANOUT`] : []),
         ipt`-A SKEIN-FORWARD -s ${clusterCidr} -m comment --comment "skein pods" -j ACCEPT`,
         ipt`-A SKEIN-FORWARD -d ${clusterCidr} -m comment --comment "skein pods" -j ACCEPT`,
       ],
@@ -68,6 +98,12 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
         ipt`-A SKEIN-POSTROUTING -s ${podCidr} -m comment --comment "pods leaving the cluster" -j MASQUERADE --random-fully`,
       ],
     },
+    {
+      table: 'mangle',
+      chain: 'SKEIN-MSS',
+      hook: 'FORWARD',
+      rules: [ipt`-A SKEIN-MSS -d ${clusterCidr} -p tcp -m tcp --tcp-flags SYN,RST SYN -j TCPMSS --clamp-mss-to-pmtu`],
+    },
   ];
 }
 
@@ -83,6 +119,10 @@ export function planIptables(
     const there = section(lines, table);
     const own = chains(settings, podCidr).filter((one) => one.table === table);
     const parts = own.map((one) => planChain(one, there)).filter((part) => part.rules.length > 0);
+    const unused = settings.vxlan
+      ? []
+      : VXLAN_CHAINS.filter((chain) => there.some((line) => line.startsWith(`:${chain} `)));
+    parts.push(...unused.map((chain) => ({ declared: `:${chain} - [0:0]`, rules: [`-X ${chain}`] })));
     if (parts.length === 0) continue;
     const all = [parts.map(({ declared }) => declared), parts.flatMap(({ rules }) => rules)].flat();
     text += [`*${table}`, ...all, 'COMMIT', ''].join('\n');
@@ -97,7 +137,7 @@ function planChain({ chain, hook, rules }: OwnChain, there: readonly string[]) {
   const others = inHook.filter((line) => line !== jump);
   // Behind the proxy's own jumps: its REJECT rules for Services without endpoints come before our ACCEPT.
   const position = others.findLastIndex((line) => / -j KUBE-/.test(line)) + 1;
-  const placed = inHook.indexOf(jump) >= position && inHook.length === others.length + 1;
+  const placed = hook === undefined || (inHook.indexOf(jump) >= position && inHook.length === others.length + 1);
   const declared = `:${chain} - [0:0]`;
   if (placed && present.join('\n') === rules.join('\n')) return { declared, rules: [] };
   const surplus = placed ? [] : inHook.filter((line) => line === jump).map((line) => line.replace('-A', '-D'));
@@ -114,12 +154,12 @@ function section(lines: readonly string[], table: string): readonly string[] {
 export function planIptablesRemoval(saved: string): string {
   const lines = saved.split('\n');
   let text = '';
-  for (const table of ['filter', 'nat']) {
+  for (const table of ['filter', 'nat', 'mangle']) {
     const there = section(lines, table);
     const own = there.flatMap((line) => /^:(SKEIN-[A-Z]+) /.exec(line)?.[1] ?? []);
     if (own.length === 0) continue;
     const jumps = there
-      .filter((line) => own.some((chain) => line.endsWith(` -j ${chain}`)))
+      .filter((line) => !line.startsWith('-A SKEIN-') && own.some((chain) => line.endsWith(` -j ${chain}`)))
       .map((line) => line.replace('-A', '-D'));
     const declared = own.map((chain) => `:${chain} - [0:0]`);
     text += [`*${table}`, ...declared, ...jumps, ...own.map((chain) => `-X ${chain}`), 'COMMIT', ''].join('\n');

@@ -1,21 +1,26 @@
 /**
  * The IPv6 half of the pod network, in a cluster that has both families. Pure. It is made as the other half is (plan.ts): /128 addresses,
- * a gateway on the bridge, a route to every other node; but all of them through the tunnel, whose outside is IPv4.
+ * a gateway on the bridge, a route to every other node; but all of them through VXLAN or WireGuard, whose outside is IPv4.
  */
 import { ipv6Of } from '../../api/cluster-ipv6.js';
-import { prefixLength, requireAddress, requireNetwork, type IpNetwork } from '../../base/ip-address.js';
+import { prefixLength, requireAddress, requireNetwork } from '../../base/ip-address.js';
 import { iproute, type Iproute } from '../../host/network-languages.js';
 import { gatewayOf6 } from './cidr.js';
+import type { Mtus } from './mtu.js';
 import { planIptables } from './packet-filter.js';
 import {
+  IPV6_MIN_MTU,
+  isTunnelDevice,
   macOf,
   observedValue,
-  ROUTE_PROTOCOL,
+  VXLAN_OVERHEAD_BYTES,
   type Ipv6Network,
   type NetworkSettings,
   type ObservedIpv6,
-  type Peer,
+  type Routed,
+  type TunnelDevices,
 } from './model.js';
+import { planRemovals, planReplacements, type WantedRoute } from './plan-routes.js';
 
 /** In the order of the steps. */
 export interface Ipv6Plan {
@@ -35,18 +40,33 @@ const isUplink = (device: string) =>
 export const ipv6SysctlKeys = (
   { bridge, vxlanDevice }: Pick<NetworkSettings, 'bridge' | 'vxlanDevice'>,
   devices: readonly string[],
-): string[] => [FORWARDING, disabled(bridge), disabled(vxlanDevice), ...devices.filter(isUplink).map(acceptRa)];
+): string[] => [
+  FORWARDING,
+  disabled(bridge),
+  disabled(vxlanDevice),
+  ...devices.filter(isTunnelDevice).map(disabled),
+  ...devices.filter(isUplink).map(acceptRa),
+];
 
 export const hasIpv6 = (sysctls: ReadonlyMap<string, string>): boolean => sysctls.has(FORWARDING);
+
+/** What the plan of IPv4 has decided. */
+export interface Routing {
+  /** Undefined while the nodes are not known. */
+  readonly peers: readonly Routed[] | undefined;
+  /** Pod addresses without a route of their own are unreachable. */
+  readonly guarded: boolean;
+  readonly devices: TunnelDevices;
+  readonly mtus: Mtus;
+  /** The VXLAN device is the one that was observed. */
+  readonly keptTunnel: boolean;
+}
 
 export function planIpv6(
   settings: NetworkSettings,
   { prefix, podCIDR }: Ipv6Network,
-  /** Those with an IPv6 network; undefined while the nodes are not known. */
-  peers: readonly Peer[] | undefined,
+  { peers, guarded, devices, mtus, keptTunnel }: Routing,
   observed: ObservedIpv6,
-  /** The tunnel is the one that was observed. */
-  keptTunnel: boolean,
 ): Ipv6Plan {
   const [bridge, vxlanDevice] = [iproute.identifier(settings.bridge), iproute.identifier(settings.vxlanDevice)];
   const ip: Iproute[] = [];
@@ -57,37 +77,53 @@ export function planIpv6(
   if (!present.includes(address)) ip.push(iproute`addr add ${address} dev ${bridge} nodad`);
 
   const neighbours = keptTunnel ? observed.neighbours : new Map<string, string>();
-  const routes = new Map(keptTunnel ? observed.routes.map((route) => [route.dst, route.gateway]) : []);
+  const routes = observed.routes.filter(({ dev }) => keptTunnel || dev !== vxlanDevice);
+  const replace = (some: readonly WantedRoute[]) => planReplacements(some, routes, vxlanDevice).map(({ line }) => line);
   // Connections of this machine to Services need a way out before they are translated, and many machines have no other.
   const services = ipv6Of(prefix)?.services;
-  const serviceRoute = observed.routes.find(({ dst }) => dst === services);
-  if (services !== undefined && serviceRoute?.dev !== bridge) {
-    ip.push(iproute`route replace ${requireNetwork(services)} dev ${bridge} proto ${ROUTE_PROTOCOL}`);
-  }
-  const wanted = new Map((peers ?? []).flatMap((peer) => (peer.podCIDR6 ? [[peer.podCIDR6, peer] as const] : [])));
+  const local: WantedRoute[] = [
+    ...(services === undefined ? [] : [{ dst: requireNetwork(services), dev: bridge }]),
+    ...(guarded ? [{ dst: requireNetwork(prefix) }] : []),
+  ];
+  ip.push(...replace(local));
+  const remote: WantedRoute[] = [];
   const gateways = new Set<string>();
-  for (const [dst, peer] of wanted) {
-    const gateway = requireAddress(gatewayOf6(dst));
-    gateways.add(gateway);
-    const mac = macOf(peer.address);
-    if (neighbours.get(gateway) !== mac) {
-      ip.push(iproute`neigh replace ${gateway} lladdr ${mac} dev ${vxlanDevice} nud permanent`);
-    }
-    if (routes.get(dst) !== gateway) {
-      ip.push(iproute`route replace ${dst} via ${gateway} dev ${vxlanDevice} onlink proto ${ROUTE_PROTOCOL}`);
+  for (const peer of peers ?? []) {
+    const { carrier, relay = peer } = peer.route;
+    const dst = peer.podCIDR6;
+    const mtu = peer.route.mtu === undefined ? undefined : Math.max(IPV6_MIN_MTU, peer.route.mtu);
+    if (dst === undefined) continue;
+    if (carrier === 'wireguard' || carrier === 'stream') {
+      if (devices[carrier] !== undefined) remote.push({ dst, dev: devices[carrier], mtu });
+    } else if (relay.podCIDR6 !== undefined) {
+      const gateway = requireAddress(gatewayOf6(relay.podCIDR6));
+      const mac = macOf(relay.address);
+      if (!gateways.has(gateway) && neighbours.get(gateway) !== mac) {
+        ip.push(iproute`neigh replace ${gateway} lladdr ${mac} dev ${vxlanDevice} nud permanent`);
+      }
+      gateways.add(gateway);
+      // A direct path is measured without VXLAN's headers.
+      const limit =
+        mtu === undefined || carrier === 'vxlan' || mtu >= mtus.pod
+          ? mtu
+          : Math.max(IPV6_MIN_MTU, mtu - VXLAN_OVERHEAD_BYTES);
+      remote.push({
+        dst,
+        gateway,
+        dev: vxlanDevice,
+        mtu: limit !== undefined && limit < mtus.vxlan ? limit : undefined,
+      });
     }
   }
+  ip.push(...replace(remote));
   if (peers) {
-    for (const dst of routes.keys()) {
-      if (!wanted.has(dst as IpNetwork) && dst !== services)
-        ip.push(iproute`route del ${observedValue(dst)} proto ${ROUTE_PROTOCOL}`);
-    }
+    ip.push(...planRemovals([...local, ...remote], routes));
     for (const gone of neighbours.keys())
       if (!gateways.has(gone)) ip.push(iproute`neigh del ${observedValue(gone)} dev ${vxlanDevice}`);
   }
-  const devices = wanted.size > 0 ? [bridge, vxlanDevice] : [bridge];
+  const inUse = [...new Set([bridge, ...remote.flatMap(({ dev }) => dev ?? [])])];
   return {
-    sysctls: planSysctls(devices, observed.sysctls),
+    sysctls: planSysctls(inUse, observed.sysctls),
     ip,
     iptables: planIptables({ ...settings, clusterCidr: prefix }, podCIDR, observed.iptables),
   };

@@ -5,26 +5,28 @@
  * routed, not bridged: replies of Services pass conntrack whether `br_netfilter` is loaded or not, and a pod reaches
  * itself through its Service without hairpin mode.
  *
- * Routes to other nodes carry {@link ROUTE_PROTOCOL}, so that ours are told from everybody else's.
+ * Routes to other nodes carry `ROUTE_PROTOCOL`, so that ours are told from everybody else's.
  */
 import { contains, formatCidr, formatIp, parseCidr, parseIp, type Cidr } from '../../base/ipv4.js';
-import { firstAddress, hostNetwork, requireAddress, type IpAddress } from '../../base/ip-address.js';
+import { firstAddress, hostNetwork, parseAddress, requireAddress, requireNetwork } from '../../base/ip-address.js';
 import { iproute, type Iproute } from '../../host/network-languages.js';
 import { gatewayOf } from './cidr.js';
+import { mtusOf, type Mtus } from './mtu.js';
 import { planIptables } from './packet-filter.js';
 import {
+  IPV6_MIN_MTU,
   macOf,
   observedValue,
-  ROUTE_PROTOCOL,
-  VXLAN_OVERHEAD_BYTES,
   type NetworkSettings,
   type Observed,
   type ObservedLink,
-  type ObservedRoute,
   type Peer,
+  type Route,
+  type Routed,
   type Self,
 } from './model.js';
 import { planIpv6, type Ipv6Plan } from './plan-ipv6.js';
+import { planRemovals, planReplacements, type WantedRoute } from './plan-routes.js';
 
 export interface NetworkPlan {
   /** Lines of `ip -batch`. */
@@ -54,13 +56,8 @@ export function uplinkOf(links: readonly ObservedLink[], address: string): Obser
   return links.find((link) => link.addresses.some((entry) => entry.split('/')[0] === address));
 }
 
-export function podMtu(settings: NetworkSettings, uplink: ObservedLink | undefined): number {
-  if (settings.mtu > 0) return settings.mtu;
-  return (uplink?.mtu ?? 1500) - (settings.mode === 'direct' ? 0 : VXLAN_OVERHEAD_BYTES);
-}
-
 /** True when `address` is in a network of one of this machine's own devices. */
-function isOnLink(settings: NetworkSettings, links: readonly ObservedLink[], address: string): boolean {
+export function isOnLink(settings: NetworkSettings, links: readonly ObservedLink[], address: string): boolean {
   const ip = parseIp(address);
   if (ip === undefined) return false;
   return links
@@ -90,40 +87,73 @@ export function planNetwork(
       return line;
     },
   };
-  const mtu = podMtu(settings, uplinkOf(observed.links, self.own ?? self.address));
-  planBridge(settings, own, mtu, observed, steps);
+  const mtus = mtusOf(settings, uplinkOf(observed.links, self.own ?? self.address), self.ipv6 !== undefined);
+  planBridge(settings, own, mtus.pod, observed, steps);
 
   const unreachable: { peer: string; reason: string }[] = [];
-  const direct: Peer[] = [];
-  const tunnelled: Peer[] = [];
-  for (const peer of peers ?? []) {
-    const onLink = isOnLink(settings, observed.links, peer.address);
-    if (settings.mode === 'vxlan' || (settings.mode === 'auto' && !onLink)) tunnelled.push(peer);
-    else if (onLink) direct.push(peer);
-    else unreachable.push({ peer: peer.name, reason: `${peer.address} is not on-link and the mode is 'direct'` });
+  const routed = (peers ?? []).flatMap((peer): Routed[] => {
+    const route = peer.route === undefined ? routeByAddress(settings, observed.links, peer) : peer.route;
+    if (typeof route === 'string') unreachable.push({ peer: peer.name, reason: route });
+    return route === null || typeof route === 'string' ? [] : [{ ...peer, route }];
+  });
+  const withIpv6 = self.ipv6 !== undefined && observed.ipv6 !== undefined;
+  // Unencrypted IPv6 always takes VXLAN: that asks nothing of the machines' own network, which often has none.
+  const takesVxlan = ({ route, podCIDR6 }: Routed) =>
+    route.carrier === 'vxlan' || (route.carrier === 'direct' && withIpv6 && podCIDR6 !== undefined);
+  const nextHops = new Set(routed.filter(takesVxlan).map(({ name, route }) => route.relay?.name ?? name));
+  const behind = (peers ?? []).filter(({ name, probesVxlan }) => nextHops.has(name) || probesVxlan === true);
+  const tunnels = [self.devices?.wireguard, self.devices?.stream].filter((name) => name !== undefined);
+  // Without this route, packets for a tunnel that is gone or not yet there would follow the default route in clear text.
+  const guarded =
+    settings.mode === 'wireguard' || tunnels.length > 0 || (peers ?? []).some(({ route }) => route === null);
+  const wanted: WantedRoute[] = [
+    ...(guarded ? [{ dst: requireNetwork(settings.clusterCidr) }] : []),
+    ...routed.flatMap((peer) => wantedRoute(settings, self, mtus, peer)),
+  ];
+  const keptTunnel = peers ? planVxlan(settings, self, own, mtus.vxlan, behind, observed, steps) : true;
+  // A device takes its routes with it.
+  const routes = keptTunnel ? observed.routes : observed.routes.filter(({ dev }) => dev !== settings.vxlanDevice);
+  if (peers) steps.ip.push(...planRemovals(wanted, routes));
+  for (const { line, peer } of planReplacements(wanted, routes, settings.vxlanDevice)) {
+    steps.ip.push(peer ? steps.ownedBy(peer, line) : line);
   }
-  // IPv6 always takes the tunnel: it asks nothing of the machines' own network, which often has none.
-  const peers6 = self.ipv6 && observed.ipv6 ? peers?.filter(({ podCIDR6 }) => podCIDR6 !== undefined) : [];
-  const behind = [...new Set([...tunnelled, ...(peers6 ?? [])])];
-  let keptTunnel = true;
-  if (peers) {
-    keptTunnel = planVxlan(settings, self, own, mtu, behind, observed, steps);
-    // A device takes its routes with it.
-    const routes = keptTunnel ? observed.routes : observed.routes.filter(({ dev }) => dev !== settings.vxlanDevice);
-    planRoutes(settings, direct, tunnelled, routes, steps);
-  }
+  const senders = peers
+    ? peers.filter(() => behind.length > 0).map(({ address }) => address)
+    : [...observed.forwarding.values()].flatMap((address) => parseAddress(address) ?? []);
+  const vxlan = senders.length > 0 ? { port: settings.vxlanPort, nodes: senders } : undefined;
+  const routing = { peers: peers && routed, guarded, devices: self.devices ?? {}, mtus, keptTunnel };
   return {
     ip: steps.ip,
     fdb: steps.fdb,
     owners,
-    iptables: planIptables(settings, formatCidr(own), observed.iptables),
-    sysctls: planSysctls(settings, behind.length > 0, observed),
+    iptables: planIptables({ ...settings, vxlan }, formatCidr(own), observed.iptables),
+    sysctls: planSysctls(settings, [...(behind.length > 0 ? [settings.vxlanDevice] : []), ...tunnels], observed),
     ipv6:
-      self.ipv6 && observed.ipv6
-        ? planIpv6(settings, self.ipv6, peers && peers6, observed.ipv6, keptTunnel)
+      self.ipv6 && observed.ipv6 && mtus.pod >= IPV6_MIN_MTU
+        ? planIpv6(settings, self.ipv6, routing, observed.ipv6)
         : undefined,
     unreachable,
   };
+}
+
+/** A string says why there is none. */
+function routeByAddress(settings: NetworkSettings, links: readonly ObservedLink[], peer: Peer): Route | string {
+  const { mode } = settings;
+  if (mode === 'wireguard') return "there is no tunnel to it and the mode is 'wireguard'";
+  if (mode !== 'vxlan' && isOnLink(settings, links, peer.address)) return { carrier: 'direct' };
+  return mode === 'direct' ? `${peer.address} is not on-link and the mode is 'direct'` : { carrier: 'vxlan' };
+}
+
+function wantedRoute(settings: NetworkSettings, self: Self, mtus: Mtus, peer: Routed): WantedRoute[] {
+  const { carrier, relay = peer, mtu } = peer.route;
+  const below = (usual: number) => (mtu !== undefined && mtu < usual ? mtu : undefined);
+  const route = { dst: peer.podCIDR, peer };
+  if (carrier === 'direct') return [{ ...route, gateway: relay.address, mtu: below(mtus.pod) }];
+  if (carrier === 'vxlan') {
+    return [{ ...route, gateway: firstAddress(relay.podCIDR), dev: settings.vxlanDevice, mtu: below(mtus.vxlan) }];
+  }
+  const dev = self.devices?.[carrier];
+  return dev === undefined ? [] : [{ ...route, dev, mtu }];
 }
 
 function planBridge(settings: NetworkSettings, own: Cidr, mtu: number, observed: Observed, { ip }: Steps): void {
@@ -172,6 +202,7 @@ function planVxlan(
   for (const other of keep ? link.addresses : [])
     if (other !== endpoint) ip.push(iproute`addr del ${observedValue(other)} dev ${device}`);
   if (!keep || !link.addresses.includes(endpoint)) ip.push(iproute`addr add ${endpoint} dev ${device}`);
+  if (keep && link.mtu !== mtu) ip.push(iproute`link set ${device} mtu ${mtu}`);
   if (!keep || !link.up) ip.push(iproute`link set ${device} up`);
 
   const neighbours = new Map<string, Peer>(peers.map((peer) => [firstAddress(peer.podCIDR), peer]));
@@ -199,45 +230,24 @@ function planVxlan(
   return true;
 }
 
-function planRoutes(
-  settings: NetworkSettings,
-  direct: readonly Peer[],
-  tunnelled: readonly Peer[],
-  routes: readonly ObservedRoute[],
-  { ip, ownedBy }: Steps,
-): void {
-  const wanted = new Map<string, { peer: Peer; gateway: IpAddress; tunnel: boolean }>();
-  for (const peer of direct) wanted.set(peer.podCIDR, { peer, gateway: peer.address, tunnel: false });
-  for (const peer of tunnelled) wanted.set(peer.podCIDR, { peer, gateway: firstAddress(peer.podCIDR), tunnel: true });
-  const present = new Map(routes.map((route) => [route.dst, route]));
-  for (const dst of present.keys())
-    if (!wanted.has(dst)) ip.push(iproute`route del ${observedValue(dst)} proto ${ROUTE_PROTOCOL}`);
-  for (const [dst, { peer, gateway, tunnel }] of wanted) {
-    const route = present.get(dst);
-    if (route?.gateway === gateway && (route.dev === settings.vxlanDevice) === tunnel) continue;
-    const way = tunnel ? iproute` dev ${iproute.identifier(settings.vxlanDevice)} onlink` : iproute``;
-    ip.push(ownedBy(peer, iproute`route replace ${peer.podCIDR} via ${gateway}${way} proto ${ROUTE_PROTOCOL}`));
-  }
-}
-
 /** The keys that are read before planning. */
-export function sysctlKeys(settings: NetworkSettings): string[] {
-  return Object.keys(sysctls(settings, true));
+export function sysctlKeys(settings: NetworkSettings, tunnels: readonly string[] = []): string[] {
+  return Object.keys(sysctls(settings, [settings.vxlanDevice, ...tunnels]));
 }
 
-function sysctls(settings: NetworkSettings, withVxlan: boolean): Record<string, string> {
+function sysctls(settings: NetworkSettings, tunnels: readonly string[]): Record<string, string> {
   return {
     'net/ipv4/ip_forward': '1',
     // A pod's packet to its neighbour leaves by the device it came in by; that is no reason for a redirect.
     [`net/ipv4/conf/${settings.bridge}/send_redirects`]: '0',
     // 2 is loose: with a tunnel beside the uplink, strict reverse path filtering drops valid packets.
     [`net/ipv4/conf/${settings.bridge}/rp_filter`]: '2',
-    ...(withVxlan ? { [`net/ipv4/conf/${settings.vxlanDevice}/rp_filter`]: '2' } : {}),
+    ...Object.fromEntries(tunnels.map((device) => [`net/ipv4/conf/${device}/rp_filter`, '2'])),
   };
 }
 
-function planSysctls(settings: NetworkSettings, withVxlan: boolean, observed: Observed): string[] {
-  return Object.entries(sysctls(settings, withVxlan))
+function planSysctls(settings: NetworkSettings, tunnels: readonly string[], observed: Observed): string[] {
+  return Object.entries(sysctls(settings, tunnels))
     .filter(([key, value]) => observed.sysctls.get(key) !== value)
     .map(([key, value]) => `${key}=${value}`);
 }

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { requireAddress, requireNetwork } from '../../../../src/base/ip-address.js';
 import { macOf, type NetworkSettings, type Observed } from '../../../../src/node/network/model.js';
+import { mtusOf } from '../../../../src/node/network/mtu.js';
 import { peerOf } from '../../../../src/node/network/peers.js';
-import { planNetwork, podMtu, sysctlKeys } from '../../../../src/node/network/plan.js';
+import { planNetwork, sysctlKeys } from '../../../../src/node/network/plan.js';
 import { planIptablesRemoval } from '../../../../src/node/network/packet-filter.js';
 
 const settings: NetworkSettings = {
@@ -77,13 +78,24 @@ route replace 10.244.3.0/24 via 10.244.3.0 dev skein.vxlan onlink proto 83`,
     assert.equal(
       plan.iptables,
       `*filter
+:SKEIN-VXLANIN - [0:0]
+:SKEIN-VXLANOUT - [0:0]
 :SKEIN-INPUT - [0:0]
 :SKEIN-FORWARD - [0:0]
+-A SKEIN-VXLANIN -s 192.0.2.2/32 -j RETURN
+-A SKEIN-VXLANIN -s 198.51.100.3/32 -j RETURN
+-A SKEIN-VXLANIN -j DROP
+-A SKEIN-VXLANOUT -d 192.0.2.2/32 -j DROP
+-A SKEIN-VXLANOUT -d 198.51.100.3/32 -j DROP
 -A SKEIN-INPUT -i skein0 -p udp -m udp --dport 53 -m comment --comment "skein services for pods" -j ACCEPT
 -A SKEIN-INPUT -i skein0 -p tcp -m multiport --dports 53,6443,10250 -m comment --comment "skein services for pods" -j ACCEPT
 -A SKEIN-INPUT -s 10.244.0.0/16 -p udp -m udp --dport 53 -m comment --comment "skein services for pods" -j ACCEPT
 -A SKEIN-INPUT -s 10.244.0.0/16 -p tcp -m tcp --dport 53 -m comment --comment "skein services for pods" -j ACCEPT
+-A SKEIN-INPUT -i skein-w+ -p tcp -m multiport --dports 53,6443,10250 -m comment --comment "skein services for pods" -j ACCEPT
+-A SKEIN-INPUT -s 10.244.0.0/16 -p udp -m udp --dport 7445:7448 -m comment --comment "skein probes" -j ACCEPT
+-A SKEIN-INPUT -p udp -m udp --dport 8472 -j SKEIN-VXLANIN
 -I INPUT 1 -m comment --comment "skein network" -j SKEIN-INPUT
+-A SKEIN-FORWARD -i skein0 -p udp -m udp --dport 8472 -j SKEIN-VXLANOUT
 -A SKEIN-FORWARD -s 10.244.0.0/16 -m comment --comment "skein pods" -j ACCEPT
 -A SKEIN-FORWARD -d 10.244.0.0/16 -m comment --comment "skein pods" -j ACCEPT
 -I FORWARD 1 -m comment --comment "skein network" -j SKEIN-FORWARD
@@ -119,7 +131,7 @@ COMMIT
     neighbours: new Map([['10.244.3.0', macOf(far.address)]]),
     forwarding: new Map([[macOf(far.address), far.address]]),
     // As iptables-save shows what the plan wrote.
-    iptables: planNetwork(settings, self, [], empty)
+    iptables: planNetwork(settings, self, [near, far], empty)
       .iptables.split('\n')
       .map((line) => line.replace(/^-I (\S+) 1/, '-A $1'))
       .join('\n'),
@@ -190,6 +202,7 @@ COMMIT
 
   it('leaves room for the tunnel in the MTU, unless there is none or it is told', () => {
     const uplink = { name: 'eth0', up: true, mtu: 9000, mac: '', addresses: [] };
+    const podMtu = (some: NetworkSettings, link: typeof uplink | undefined) => mtusOf(some, link, false).pod;
     assert.equal(podMtu(settings, uplink), 8950);
     assert.equal(podMtu({ ...settings, mode: 'direct' }, uplink), 9000);
     assert.equal(podMtu({ ...settings, mtu: 1400 }, uplink), 1400);
@@ -213,10 +226,14 @@ COMMIT
     assert.equal(
       planIptablesRemoval(done.iptables),
       `*filter
+:SKEIN-VXLANIN - [0:0]
+:SKEIN-VXLANOUT - [0:0]
 :SKEIN-INPUT - [0:0]
 :SKEIN-FORWARD - [0:0]
 -D INPUT -m comment --comment "skein network" -j SKEIN-INPUT
 -D FORWARD -m comment --comment "skein network" -j SKEIN-FORWARD
+-X SKEIN-VXLANIN
+-X SKEIN-VXLANOUT
 -X SKEIN-INPUT
 -X SKEIN-FORWARD
 COMMIT

@@ -1,0 +1,298 @@
+/**
+ * Chooses the path to each other node, and keeps the probes and tunnels behind that choice running. `NodeNetwork` calls
+ * {@link PathManager.prepare} before it plans routes and {@link PathManager.activate} after it has set them; the calls never overlap.
+ */
+import { join } from 'node:path';
+import type { Cancel, Clock } from '../../../base/clock.js';
+import { parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../../base/ip-address.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import type { Random } from '../../../base/random.js';
+import type { Command } from '../../../host/command.js';
+import {
+  CARRIERS,
+  IPV6_MIN_MTU,
+  type Carrier,
+  type NetworkSettings,
+  type Observed,
+  type Peer,
+  type Self,
+  type TunnelDevices,
+} from '../model.js';
+import { mtusOf, type Mtus } from '../mtu.js';
+import { isOnLink, uplinkOf } from '../plan.js';
+import { hasWireguard } from '../wireguard/device.js';
+import type { Surroundings } from '../wireguard/endpoints.js';
+import { loadKeyPair, newKeyPair, type KeyPair } from '../wireguard/keys.js';
+import { needsTunnel, Tunnels } from '../wireguard/tunnels.js';
+import { routeOf, statusOf } from './describe.js';
+import { MAX_ADDRESSES, type Announcement, type PathMesh } from './mesh.js';
+import { TICK_MS } from './pair.js';
+import { probeAddress } from './plan-probe-routes.js';
+import { ProbeRouting } from './probe-routing.js';
+import { openUdpSocket, ProbeSockets, type OpenSocket } from './probe-sockets.js';
+import { Prober } from './prober.js';
+import { announcementOf, type Remote } from './remote.js';
+import { clearPathOf, Remotes } from './remotes.js';
+import { SavedPaths, type SavedPath } from './saved-paths.js';
+import type { PathStatus } from './status.js';
+
+export interface PathSupport {
+  readonly mesh: PathMesh;
+  readonly random: Random;
+  /** Addresses of this machine at which others might reach it. */
+  readonly addresses: () => readonly string[];
+  readonly openSocket?: OpenSocket;
+}
+
+export interface PathManagerDeps extends PathSupport {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly command: Command;
+  /** The kernel no longer matches the chosen paths. */
+  readonly wake: () => void;
+  readonly onStatusChange: () => void;
+}
+
+export interface PathOptions {
+  readonly nodeName: string;
+  readonly stateDir: string;
+  readonly port: number;
+  readonly settings: NetworkSettings;
+}
+
+export interface Routing {
+  /** With their routes. */
+  readonly peers: readonly Peer[];
+  readonly devices: TunnelDevices;
+  /** A device was created or deleted since the kernel was observed. */
+  readonly hasChangedLinks: boolean;
+}
+
+const KEY_FILE = 'wireguard.key';
+/** How often a machine without WireGuard looks whether it has been installed. */
+const INSTALL_CHECK_MS = 25_000;
+
+const needsVxlan = ({ pair, isRunning }: Remote) =>
+  pair.probed.includes('vxlan') && (isRunning || pair.current !== 'direct');
+
+export class PathManager {
+  private readonly probeKeys: KeyPair;
+  private readonly remotes: Remotes;
+  private readonly prober: Prober;
+  private readonly sockets: ProbeSockets;
+  private readonly routing: ProbeRouting;
+  private readonly tunnels: Tunnels;
+  private readonly demands = new WeakMap<Remote, string>();
+  private readonly statuses = new WeakMap<Remote, PathStatus>();
+  private mtus: Mtus | undefined;
+  private hasWireguard = false;
+  private checkedMs = -Infinity;
+  private announcement: Announcement | undefined;
+  private problem: string | undefined;
+  private cancels: Cancel[] = [];
+
+  static async start(deps: PathManagerDeps, options: PathOptions): Promise<PathManager> {
+    const file = new SavedPaths(join(options.stateDir, 'paths.json'), deps.log);
+    const keys = await loadKeyPair(join(options.stateDir, KEY_FILE), deps.random);
+    const manager = new PathManager(deps, options, keys, file, await file.load());
+    manager.listen();
+    return manager;
+  }
+
+  private constructor(
+    private readonly deps: PathManagerDeps,
+    private readonly options: PathOptions,
+    private readonly keys: KeyPair,
+    private readonly file: SavedPaths,
+    saved: Map<string, SavedPath>,
+  ) {
+    const { openSocket = openUdpSocket } = deps;
+    this.probeKeys = newKeyPair(deps.random);
+    this.routing = new ProbeRouting(deps, options.settings);
+    this.tunnels = new Tunnels(
+      { ...deps, openSocket, remoteOf: (id) => this.remotes.withId(id) },
+      { publicKey: keys.publicKey, keyFile: join(options.stateDir, KEY_FILE), port: options.port },
+    );
+    this.remotes = new Remotes({
+      mesh: deps.mesh,
+      probeKeys: this.probeKeys,
+      saved,
+      onNews: (remote) => this.tunnels.retry(remote),
+      onGone: (remote) => {
+        this.tunnels.forget(remote);
+        deps.onStatusChange();
+      },
+    });
+    this.sockets = new ProbeSockets(openSocket, (carrier, source, packet) => {
+      const remote = this.remotes.withProbeAddress(source);
+      if (remote) this.prober.receive(remote, carrier, packet);
+    });
+    this.prober = new Prober(
+      {
+        clock: deps.clock,
+        remotes: this.remotes.byName,
+        send: (remote, carrier, packet) => {
+          if (carrier === 'stream' && !this.tunnels.mayProbeStream(remote)) return;
+          this.sockets.send(carrier, probeAddress(remote.peer.podCIDR, carrier), packet);
+        },
+        maxMtu: (remote, carrier) => this.maxMtu(remote, carrier),
+        endpointOf: (remote) => this.tunnels.endpointOf(remote),
+        touched: (remote) => this.review(remote),
+      },
+      { name: options.nodeName, probeKey: this.probeKeys.publicKey },
+    );
+  }
+
+  /** Leaves devices and routes in place. */
+  stop(): void {
+    for (const cancel of this.cancels.splice(0)) cancel();
+    this.sockets.close();
+  }
+
+  paths(): PathStatus[] {
+    return [...this.remotes.byName.values()]
+      .map((remote) => this.statusOf(remote))
+      .toSorted((a, b) => (a.node < b.node ? -1 : 1));
+  }
+
+  /** `verify`: also check what only others would have changed. */
+  async prepare(self: Self, peers: readonly Peer[], observed: Observed, verify: boolean): Promise<Routing> {
+    const { settings, nodeName, port } = this.options;
+    const { links } = observed;
+    const podCIDR = requireNetwork(self.podCIDR);
+    if (verify || !this.announcement) await Promise.all([this.routing.ensureRules(podCIDR), this.checkInstallation()]);
+    const mtus = mtusOf(settings, uplinkOf(links, self.own ?? self.address), self.ipv6 !== undefined);
+    const own = new Set(links.flatMap(({ addresses }) => addresses.map((entry) => entry.split('/')[0])));
+    const around: Surroundings = {
+      isOnLink: (address) => isOnLink(settings, links, address),
+      isOwn: (address) => own.has(address),
+      podRanges: [settings.clusterCidr, ...(self.ipv6 ? [self.ipv6.prefix] : [])].map(requireNetwork),
+    };
+    const says: Announcement = {
+      mode: settings.mode,
+      ...(this.routing.isUsable ? { probeKey: this.probeKeys.publicKey } : {}),
+      ...(this.hasWireguard ? { publicKey: this.keys.publicKey } : {}),
+      port,
+      addresses: this.otherAddresses(self),
+      mtu: mtus.wireguard,
+    };
+    this.mtus = mtus;
+    this.announcement = says;
+    const routes = new Map(observed.routes.map((route) => [route.dst, route]));
+    const pathInKernel = ({ podCIDR }: Peer) => clearPathOf(routes.get(podCIDR), settings.vxlanDevice);
+    this.remotes.update(peers, { name: nodeName, says, around, pathInKernel });
+    const remotes = [...this.remotes.byName.values()];
+    for (const remote of remotes) this.demands.set(remote, this.demandOf(remote));
+    const routed = remotes.map((remote) => ({
+      ...remote.peer,
+      route: routeOf(remote, this.remotes.byName) ?? null,
+      probesVxlan: needsVxlan(remote),
+    }));
+    const mtu = Math.max(IPV6_MIN_MTU, mtus.wireguard);
+    const hasChangedLinks = await this.tunnels.apply({ remotes, peers: routed, links, podCIDR, mtu, around });
+    return { peers: routed, devices: this.tunnels.devices, hasChangedLinks };
+  }
+
+  /** Returns whether something failed that is worth another attempt soon. */
+  async activate(self: Self, { peers, devices }: Routing): Promise<boolean> {
+    const { mesh, log } = this.deps;
+    const podCIDR = requireNetwork(self.podCIDR);
+    const remotes = [...this.remotes.byName.values()];
+    let { problem } = this.tunnels;
+    if (this.routing.isUsable) {
+      const direct = remotes.filter(({ link }) => link !== 'none').map(({ peer }) => peer);
+      await this.routing.ensureRoutes({ direct, vxlan: peers.filter(({ probesVxlan }) => probesVxlan), devices });
+      await this.listenAt(podCIDR, devices).catch((error: unknown) => {
+        problem ??= `cannot listen for probes: ${errorText(error)}`;
+      });
+    }
+    // Only now, so that whoever hears of it finds the probes answered.
+    mesh.setAttribute('tunnel', this.announcement);
+    for (const remote of remotes) {
+      this.prober.hurry(remote);
+      this.tunnels.advance(remote);
+      this.review(remote);
+    }
+    await this.file.save(this.remotes.toSave());
+    const isNew = problem !== undefined && problem !== this.problem;
+    if (problem !== undefined && isNew) log.warn(problem);
+    this.problem = problem;
+    return isNew;
+  }
+
+  private listen(): void {
+    const { clock, mesh, wake } = this.deps;
+    const tick = () => {
+      this.prober.tick();
+      for (const remote of this.remotes.byName.values()) this.tunnels.advance(remote);
+    };
+    let members = '';
+    const onMeshChange = () => {
+      const relevant = mesh.peers().map(({ id, liveness, observedHosts, attributes }) => {
+        const { tunnel, podNetwork, version, displaced } = attributes;
+        return [id, liveness === 'dead', observedHosts, tunnel, podNetwork, version, displaced];
+      });
+      const before = members;
+      members = JSON.stringify(relevant, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
+      if (members !== before) wake();
+    };
+    this.cancels = [clock.interval(TICK_MS, tick), mesh.onChange(onMeshChange), this.tunnels.listen()];
+  }
+
+  private async listenAt(podCIDR: IpNetwork, devices: TunnelDevices): Promise<void> {
+    for (const carrier of CARRIERS) {
+      const hasCarrier = carrier === 'direct' || carrier === 'vxlan' || devices[carrier] !== undefined;
+      if (hasCarrier) await this.sockets.listen(carrier, probeAddress(podCIDR, carrier));
+    }
+  }
+
+  private async checkInstallation(): Promise<void> {
+    const nowMs = this.deps.clock.monotonicMs();
+    if (this.hasWireguard || nowMs - this.checkedMs < INSTALL_CHECK_MS) return;
+    this.hasWireguard = await hasWireguard(this.deps.command);
+    this.checkedMs = nowMs;
+  }
+
+  private otherAddresses(self: Self): IpAddress[] {
+    const others = this.deps.addresses().filter((address) => address !== self.address);
+    return others.flatMap((address) => parseAddress(address) ?? []).slice(0, MAX_ADDRESSES);
+  }
+
+  private maxMtu(remote: Remote, carrier: Carrier): number {
+    const { pod = IPV6_MIN_MTU, vxlan = IPV6_MIN_MTU, wireguard = IPV6_MIN_MTU } = this.mtus ?? {};
+    if (carrier === 'direct' || carrier === 'vxlan') return carrier === 'direct' ? pod : vxlan;
+    return Math.min(wireguard, announcementOf(remote)?.mtu ?? wireguard);
+  }
+
+  /** What the kernel has to be told about a node. */
+  private demandOf(remote: Remote): string {
+    const route = routeOf(remote, this.remotes.byName);
+    const lanes = [needsTunnel(remote), needsVxlan(remote), remote.pair.works('wireguard')];
+    return [route?.carrier, route?.relay?.name, route?.mtu, ...lanes].join();
+  }
+
+  private review(remote: Remote): void {
+    if (this.demandOf(remote) !== this.demands.get(remote)) this.deps.wake();
+    const [before, status] = [this.statuses.get(remote), this.statusOf(remote)];
+    const differs = (...keys: (keyof PathStatus)[]) => keys.some((key) => before?.[key] !== status[key]);
+    if (!differs('path', 'via', 'encrypted', 'reachable', 'reason', 'mtu', 'sameLink')) return;
+    this.statuses.set(remote, status);
+    if (differs('path', 'via', 'reason')) this.tell(status);
+    this.deps.onStatusChange();
+  }
+
+  private tell({ node, path, via, reason, reachable, encrypted }: PathStatus): void {
+    const { log } = this.deps;
+    if (reachable === false) log.warn('the pods of a node are unreachable', { node, reason });
+    else if (path === 'none') return;
+    else if (!encrypted && reason !== undefined && via === undefined)
+      log.warn('pod traffic to a node is not encrypted', { node, path, reason });
+    else log.info('path to a node', { node, path, via, reason });
+  }
+
+  private statusOf(remote: Remote): PathStatus {
+    const { nodeName: self, port, settings } = this.options;
+    const around = { self, port, vxlanPort: settings.vxlanPort, tunnelProblem: this.problem };
+    return statusOf(remote, this.remotes.byName, around);
+  }
+}

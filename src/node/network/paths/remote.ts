@@ -1,0 +1,56 @@
+/** Everything that this node holds about one other node. */
+import type { IpAddress } from '../../../base/ip-address.js';
+import type { Carrier, Peer } from '../model.js';
+import type { Endpoint } from '../wireguard/endpoints.js';
+import type { Announcement, Counterpart } from './mesh.js';
+import type { MtuSearch } from './mtu-search.js';
+import type { Pair } from './pair.js';
+import type { Forwarded } from './probe.js';
+import type { LinkKind } from './terms.js';
+
+export interface Remote {
+  peer: Peer;
+  /** Its agent's id in the mesh. */
+  id: string | undefined;
+  says: Counterpart;
+  /** Its agent is connected and probes, so silence is the network's fault. */
+  isRunning: boolean;
+  observedHosts: readonly IpAddress[];
+  link: LinkKind;
+  /** Authenticates probes. */
+  key: Buffer | undefined;
+  readonly pair: Pair;
+  readonly mtus: Map<Carrier, MtuSearch>;
+  /** What a relay last said of it. */
+  relayed: (Forwarded & { readonly by: string }) | undefined;
+  /** Where its WireGuard was when it last worked. */
+  endpoint: Endpoint | undefined;
+  /** Ticks since the path in use was last answered, while its agent runs. */
+  silentTicks: number;
+}
+
+export const announcementOf = ({ says }: Pick<Remote, 'says'>): Announcement | undefined =>
+  typeof says === 'object' ? says : undefined;
+
+export function newRemote(peer: Peer, pair: Pair): Remote {
+  return {
+    peer,
+    pair,
+    id: undefined,
+    says: undefined,
+    isRunning: false,
+    observedHosts: [],
+    link: 'none',
+    key: undefined,
+    mtus: new Map(),
+    relayed: undefined,
+    endpoint: undefined,
+    silentTicks: 0,
+  };
+}
+
+/** The carrier of a path that a relay may use. Relays do not chain, and a stream is too slow to share. */
+export function relayLegOf(remote: Remote | undefined): 'direct' | 'wireguard' | undefined {
+  const path = remote?.pair.current;
+  return path === 'direct' || path === 'wireguard' ? path : undefined;
+}

@@ -1,0 +1,76 @@
+/** Which paths two nodes may use. Pure, and symmetric: both come to the same terms from each other's announcements. */
+import { ROUTE_MODES, type RouteMode } from '../model.js';
+import type { Announcement, Counterpart } from './mesh.js';
+import type { PathKind } from './status.js';
+
+/** Whether the other node's address is in a network of this machine, and if so whether that is a private one (RFC 1918). */
+export type LinkKind = 'private' | 'public' | 'none';
+
+export interface Terms {
+  /** Best first. */
+  readonly allowed: readonly PathKind[];
+  /** Paths that may stay in use until an allowed one is shown to work, so that a change of mode or release loses no traffic. */
+  readonly tolerated: readonly PathKind[];
+  /** Used without a probe while there is no other. */
+  readonly initial?: PathKind;
+  /** Both agents probe. */
+  readonly probed: boolean;
+  /** No packet may travel in clear text, not even on the private link of a relay. */
+  readonly strict: boolean;
+  /** Why there is no path, or why it is not encrypted. */
+  readonly reason?: string;
+}
+
+export const ENCRYPTED: readonly PathKind[] = ['wireguard', 'relay', 'stream'];
+
+const saferOf = (a: RouteMode, b: RouteMode): RouteMode => (ROUTE_MODES.indexOf(a) < ROUTE_MODES.indexOf(b) ? a : b);
+
+const blocked = (reason: string, strict = false): Terms => ({
+  allowed: [],
+  tolerated: [],
+  probed: false,
+  strict,
+  reason,
+});
+
+/** What keeps a side from encrypting. */
+function obstacleOf(name: string, side: Announcement | 'released'): string | undefined {
+  if (side === 'released') return `${name} runs a release without WireGuard`;
+  if (!side.probeKey) return `the kernel of ${name} cannot route probes (it needs Linux 4.17 with policy routing)`;
+  return side.publicKey
+    ? undefined
+    : `${name} lacks WireGuard (install wireguard-tools, and wireguard-go if its kernel has none)`;
+}
+
+export function termsOf(
+  own: { readonly name: string; readonly says: Announcement },
+  other: { readonly name: string; readonly says: Counterpart },
+  link: LinkKind,
+): Terms {
+  const { says } = other;
+  if (says === 'removed') return blocked(`${other.name} was removed from the cluster`);
+  const clear: PathKind[] = link === 'none' ? ['vxlan'] : ['direct', 'vxlan'];
+  if (says === undefined) {
+    const strict = own.says.mode === 'wireguard';
+    return { allowed: [], tolerated: strict ? [] : clear, probed: false, strict };
+  }
+  const mode = says === 'released' ? own.says.mode : saferOf(own.says.mode, says.mode);
+  const obstacle = obstacleOf(own.name, own.says) ?? obstacleOf(other.name, says);
+  if (mode === 'wireguard') {
+    return obstacle === undefined
+      ? { allowed: ENCRYPTED, tolerated: [], initial: 'wireguard', probed: true, strict: true }
+      : blocked(`podNetwork is wireguard, but ${obstacle}`, true);
+  }
+  const probed = says !== 'released' && says.probeKey !== undefined && own.says.probeKey !== undefined;
+  const tolerated = probed ? [...clear, ...(obstacle === undefined ? ENCRYPTED : [])] : [];
+  const terms = { tolerated, probed, strict: false };
+  // A released agent goes by addresses alone, whatever is set here.
+  if (mode === 'auto' || says === 'released') {
+    if (obstacle === undefined) return { ...terms, allowed: link === 'private' ? ['direct', ...ENCRYPTED] : ENCRYPTED };
+    const initial = link === 'none' ? 'vxlan' : 'direct';
+    return { ...terms, allowed: probed ? clear : [initial], initial, reason: obstacle };
+  }
+  if (mode === 'direct' && link === 'none')
+    return blocked(`podNetwork is direct, but ${other.name} is on another link`);
+  return { ...terms, allowed: [mode], initial: mode, reason: `podNetwork is ${mode}` };
+}

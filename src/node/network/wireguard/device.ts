@@ -1,0 +1,91 @@
+/**
+ * One WireGuard device: the kernel's, or else a wireguard-go process. That runs in a session of its own, so it outlives the agent, and it
+ * exits when its device is deleted.
+ */
+import type { IpNetwork } from '../../../base/ip-address.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
+import type { ObservedLink } from '../model.js';
+import { parseDump, planLink, planWireguard, type ObservedDevice, type TunnelKind, type WantedDevice } from './plan.js';
+
+const succeeds = (command: Command, program: string, ...args: string[]) =>
+  command.run(program, args).then(
+    ({ code }) => code === 0,
+    (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error;
+      return false;
+    },
+  );
+
+/** Tries it in a network namespace that ends at once. */
+export const kernelHasWireguard = (command: Command): Promise<boolean> =>
+  succeeds(command, 'unshare', '--net', 'ip', 'link', 'add', 'wg0', 'type', 'wireguard');
+
+export async function hasWireguard(command: Command): Promise<boolean> {
+  if (!(await succeeds(command, 'wg', '--version'))) return false;
+  if (await kernelHasWireguard(command)) return true;
+  return (await succeeds(command, 'wireguard-go', '--version')) && succeeds(command, 'test', '-c', '/dev/net/tun');
+}
+
+export class WireguardDevice {
+  /** As it was last read; undefined while there is no device. */
+  state: ObservedDevice | undefined;
+
+  constructor(
+    private readonly command: Command,
+    readonly kind: TunnelKind,
+    readonly name: string,
+  ) {}
+
+  /** Creates the device if it is not among `links`, and reads its state. */
+  async ensure(links: readonly ObservedLink[], podCIDR: IpNetwork, mtu: number): Promise<ObservedDevice> {
+    const { command, kind, name } = this;
+    const link = links.find((one) => one.name === name);
+    if (!link) await this.create();
+    const lines = planLink({ kind, name, mtu }, podCIDR, link);
+    if (lines.length > 0) await runOrThrow(command, 'ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
+    try {
+      return await this.read();
+    } catch (error) {
+      // A wireguard-go that hangs, or whose control socket was deleted, is replaced at the next attempt.
+      await this.remove();
+      throw error;
+    }
+  }
+
+  /** After {@link ensure}. */
+  async configure(wanted: WantedDevice, observed: ObservedDevice): Promise<void> {
+    const args = planWireguard(wanted, observed);
+    if (args.length === 0) return;
+    await runOrThrow(this.command, 'wg', ['set', this.name, ...args]);
+    await this.read();
+  }
+
+  async read(): Promise<ObservedDevice> {
+    this.state = parseDump(await runOrThrow(this.command, 'wg', ['show', this.name, 'dump']));
+    return this.state;
+  }
+
+  async remove(): Promise<void> {
+    this.state = undefined;
+    await this.command.run('ip', ['link', 'del', this.name]);
+  }
+
+  private async create(): Promise<void> {
+    const { command, name } = this;
+    this.state = undefined;
+    if (await succeeds(command, 'ip', 'link', 'add', name, 'type', 'wireguard')) return;
+    // It returns once the device and the control socket exist. With these variables set it would stay in the foreground or keep our files open.
+    await runOrThrow(command, 'env', [
+      '-C',
+      '/',
+      '-u',
+      'LOG_LEVEL',
+      '-u',
+      'WG_PROCESS_FOREGROUND',
+      'setsid',
+      '-w',
+      'wireguard-go',
+      name,
+    ]);
+  }
+}
