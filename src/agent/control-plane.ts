@@ -146,6 +146,7 @@ function roleFactories(
         },
         kubernetesIp: kubernetesIp(serviceCidr),
         dnsIp: dnsIp(serviceCidr),
+        networks: { serviceCidr, clusterCidr },
         caPem: identity.caCertPem,
         signSecretToken: (account, secretName) => api.serviceAccounts.issuer.issueForSecret(account, secretName),
         signCertificate: (csrPem, order) => ca.signRequest(csrPem, order),

@@ -34,6 +34,8 @@ const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   '/PersistentVolumeClaim': of(cluster.defaultPersistentVolumeClaim),
   '/ResourceQuota': of(cluster.defaultResourceQuota),
   '/Secret': of(cluster.defaultSecret),
+  'admissionregistration.k8s.io/MutatingAdmissionPolicy': of(cluster.defaultAdmissionPolicy),
+  'admissionregistration.k8s.io/MutatingAdmissionPolicyBinding': of(cluster.defaultAdmissionPolicyBinding),
   'admissionregistration.k8s.io/MutatingWebhookConfiguration': of(cluster.defaultWebhooks),
   'admissionregistration.k8s.io/ValidatingWebhookConfiguration': of(cluster.defaultWebhooks),
   'admissionregistration.k8s.io/ValidatingAdmissionPolicy': of(cluster.defaultAdmissionPolicy),

@@ -64,6 +64,7 @@ export const FEATURE_GATES = {
     'core.v1.PodStatus.observedGeneration',
     'core.v1.PodCondition.observedGeneration',
   ),
+  PreferSameTrafficDistribution: on(36, 'discovery.v1.EndpointHints.forNodes'),
   /** `Unmasked` becomes `Default`. */
   ProcMountType: on(36),
   ResourceHealthStatus: on(36),

@@ -29,6 +29,9 @@ interface Operation {
 const OPERATIONS = new Set(['add', 'remove', 'replace', 'move', 'copy', 'test']);
 const WITH_FROM = new Set(['move', 'copy']);
 
+/** The cause of the refusal when a `test` does not hold. */
+export class FailedTest extends Error {}
+
 /** What upstream answers when a patch cannot be applied, a failed `test` included. */
 const rejected = (cause: unknown) =>
   new ApiError(422, 'Invalid', 'the server rejected our request due to an error in our request', {}, { cause });
@@ -85,7 +88,8 @@ export function applyJsonPatch<T>(current: T, patch: unknown): T {
     else if (op === 'remove') remove(shifting(path));
     else if (op === 'replace') assign(placeOf(whole, path), value);
     else if (op === 'test') {
-      if (!sameJson(valueAt(placeOf(whole, path)), value)) throw rejected(new Error(`testing value ${path} failed`));
+      if (!sameJson(valueAt(placeOf(whole, path)), value))
+        throw rejected(new FailedTest(`testing value ${path} failed`));
     } else if (op === 'move') {
       if (path.startsWith(`${from}/`)) throw rejected(new Error(`${from} is moved into itself`));
       const moved = remove(shifting(from));

@@ -1,7 +1,9 @@
-/** Scopes of quotas: which pods a quota speaks of (Kubernetes documentation, "Resource Quotas", quota scopes). Pure. */
+/** Scopes of quotas: which pods and claims a quota speaks of (Kubernetes documentation, "Resource Quotas", quota scopes). Pure. */
 import type { DeepReadonly } from '../object.js';
+import { attributesClassesOf } from '../storage/attributes-classes.js';
 import { qosClassOf } from '../strategy/qos.js';
 import type {
+  PersistentVolumeClaim,
   Pod,
   PodAffinityTerm,
   PodSpec,
@@ -21,7 +23,7 @@ export function scopesOf({ spec }: DeepReadonly<ResourceQuota>): readonly Scope[
 const isTerminating = (spec: DeepReadonly<PodSpec> | undefined) =>
   spec?.activeDeadlineSeconds !== undefined && spec.activeDeadlineSeconds >= 0;
 
-function isInPriorityClass({ operator, values = [] }: Scope, name: string): boolean {
+function isInClass({ operator, values = [] }: Scope, name: string): boolean {
   switch (operator) {
     case 'Exists':
       return name !== '';
@@ -58,10 +60,18 @@ export function podIsInScope(scope: Scope, { spec }: DeepReadonly<Pod>): boolean
     case 'NotBestEffort':
       return qosClassOf(spec) !== 'BestEffort';
     case 'PriorityClass':
-      return isInPriorityClass(scope, spec?.priorityClassName ?? '');
+      return isInClass(scope, spec?.priorityClassName ?? '');
     case 'CrossNamespacePodAffinity':
       return crossesNamespaces(spec);
+    case 'VolumeAttributesClass':
     default:
       return false;
   }
+}
+
+/** A claim that is being changed from one class to another counts for both. */
+export function claimIsInScope(scope: Scope, claim: DeepReadonly<PersistentVolumeClaim>): boolean {
+  if (scope.scopeName !== 'VolumeAttributesClass') return false;
+  const names = attributesClassesOf(claim);
+  return names.length === 0 ? isInClass(scope, '') : names.some((name) => isInClass(scope, name));
 }

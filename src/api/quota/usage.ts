@@ -9,7 +9,7 @@ import type { PersistentVolumeClaim, Pod, ResourceQuota, Service } from '../type
 import { amountsOf, ONE, type Amounts, type QuantityMap } from './amounts.js';
 import { RESOURCE_CLAIM_EVALUATOR } from './devices.js';
 import { podLimits, podRequests } from './pod-resources.js';
-import { podIsInScope, scopesOf } from './scopes.js';
+import { claimIsInScope, podIsInScope, scopesOf } from './scopes.js';
 
 export interface QuotaEvaluator {
   /** Whether quotas of `name` concern these objects. */
@@ -18,7 +18,7 @@ export interface QuotaEvaluator {
   usage(object: KubeObject, nowMs: number): Amounts;
   /** Whether an update can change the usage; creations always do. */
   readonly onUpdate: boolean;
-  /** Only pods have scopes; a quota with scopes concerns nothing else. */
+  /** Whether the scopes of pods apply. */
   readonly scoped: boolean;
 }
 
@@ -185,5 +185,7 @@ export function quotaCounts(
   if (!concerned) return false;
   const scopes = scopesOf(quota);
   if (scopes.length === 0) return true;
+  if (evaluator === CLAIM_EVALUATOR)
+    return scopes.every((scope) => claimIsInScope(scope, object as PersistentVolumeClaim));
   return evaluator.scoped && scopes.every((scope) => podIsInScope(scope, object as Pod));
 }

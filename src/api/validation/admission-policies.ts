@@ -45,8 +45,12 @@ function validateMatch(errors: FieldErrors, at: string, match: Sent<MatchResourc
   validateRules(errors, `${at}.excludeResourceRules`, match.excludeResourceRules);
 }
 
-export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent<ValidatingAdmissionPolicy>): void {
-  const { validations = [], auditAnnotations = [], variables = [] } = spec;
+/** What validating and mutating policies share. */
+export function validatePolicyInputs(
+  errors: FieldErrors,
+  spec: NonNullable<Sent<ValidatingAdmissionPolicy>['spec']>,
+): void {
+  const { variables = [] } = spec;
   errors.requiredOneOf('spec.failurePolicy', spec.failurePolicy, ['Fail', 'Ignore']);
   if (spec.paramKind !== undefined) validateParamKind(errors, spec.paramKind);
   if (spec.matchConstraints === undefined) errors.required('spec.matchConstraints');
@@ -66,6 +70,11 @@ export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent
     }
     if (!(expression ?? '').trim()) errors.required(`${at}.expression`, 'expression is not specified');
   });
+}
+
+export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent<ValidatingAdmissionPolicy>): void {
+  const { validations = [], auditAnnotations = [] } = spec;
+  validatePolicyInputs(errors, spec);
   if (validations.length === 0 && auditAnnotations.length === 0) {
     const text = 'validations or auditAnnotations must contain at least one item';
     errors.required('spec.validations', text);
@@ -103,12 +112,13 @@ export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent
   });
 }
 
-export function validateAdmissionPolicyBinding(
+/** What the bindings of validating and mutating policies share. */
+export function validateBindingTarget(
   errors: FieldErrors,
-  { spec = {} }: Sent<ValidatingAdmissionPolicyBinding>,
+  spec: NonNullable<Sent<ValidatingAdmissionPolicyBinding>['spec']>,
 ): void {
   errors.requiredName('spec.policyName', spec.policyName, dns1123Subdomain);
-  const { paramRef, validationActions = [] } = spec;
+  const { paramRef } = spec;
   if (paramRef !== undefined) {
     const { name, selector, parameterNotFoundAction } = paramRef;
     if (name) {
@@ -129,6 +139,14 @@ export function validateAdmissionPolicyBinding(
     } else errors.oneOf('spec.paramRef.parameterNotFoundAction', parameterNotFoundAction, ['Allow', 'Deny']);
   }
   if (spec.matchResources !== undefined) validateMatch(errors, 'spec.matchResources', spec.matchResources);
+}
+
+export function validateAdmissionPolicyBinding(
+  errors: FieldErrors,
+  { spec = {} }: Sent<ValidatingAdmissionPolicyBinding>,
+): void {
+  const { validationActions = [] } = spec;
+  validateBindingTarget(errors, spec);
   if (validationActions.length === 0) errors.required('spec.validationActions');
   const seen = new Set<string>();
   validationActions.forEach((action, index) => {

@@ -137,6 +137,9 @@ function validateRules(errors: FieldErrors, at: string, rules: Sent<HPAScalingRu
   } else if (window !== undefined && window > MAX_STABILIZATION) {
     errors.invalid(`${at}.stabilizationWindowSeconds`, window, `must be less than or equal to ${MAX_STABILIZATION}`);
   }
+  if (rules.tolerance !== undefined && parseQuantity(rules.tolerance).isNegative) {
+    errors.invalid(`${at}.tolerance`, String(rules.tolerance), 'must be greater than or equal to 0');
+  }
   errors.oneOf(`${at}.selectPolicy`, selectPolicy, ['Disabled', 'Max', 'Min']);
   if (policies.length === 0) errors.required(`${at}.policies`, 'must specify at least one Policy');
   policies.forEach(({ type, value = 0, periodSeconds = 0 }, index) => {

@@ -135,7 +135,7 @@ export function validateJob(errors: FieldErrors, job: DeepReadonly<Job>): void {
   }
 }
 
-/** What may change in the template of a Job that has not begun: where its pods go. */
+/** What may change in the template of a suspended Job without pods: where its pods go, and their resources. */
 function withoutDirectives(spec: Spec | undefined): unknown {
   const { metadata, spec: pod } = spec?.template ?? {};
   const {
@@ -146,7 +146,9 @@ function withoutDirectives(spec: Spec | undefined): unknown {
     ...rest
   } = pod ?? { containers: [] };
   const { labels: _labels, annotations: _annotations, ...others } = metadata ?? {};
-  return { ...others, spec: rest };
+  const sizeless = (list: readonly object[] = []) => list.map((container) => ({ ...container, resources: {} }));
+  const { containers, initContainers } = pod ?? {};
+  return { ...others, spec: { ...rest, containers: sizeless(containers), initContainers: sizeless(initContainers) } };
 }
 
 export function validateJobUpdate(errors: FieldErrors, { spec }: DeepReadonly<Job>, job: DeepReadonly<Job>): void {
@@ -158,7 +160,10 @@ export function validateJobUpdate(errors: FieldErrors, { spec }: DeepReadonly<Jo
     }
   }
   if (!semanticEqual(spec?.selector, old?.selector)) errors.immutable('spec.selector', spec?.selector);
-  const begun = old?.suspend !== true || job.status?.startTime !== undefined;
+  const { startTime, active = 0, conditions = [] } = job.status ?? {};
+  const hasStopped =
+    startTime === undefined || conditions.some(({ type, status }) => type === 'Suspended' && status === 'True');
+  const begun = old?.suspend !== true || !hasStopped || active > 0;
   const same = begun
     ? semanticEqual(spec?.template, old?.template)
     : semanticEqual(withoutDirectives(spec), withoutDirectives(old));

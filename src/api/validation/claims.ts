@@ -7,6 +7,7 @@ import { lineDifference } from './difference.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabelSelector } from './selectors.js';
 import type { Sent } from './sent.js';
+import { validateClaimAttributesUpdate } from './volume-attributes.js';
 
 const ACCESS_MODES = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
 export const VOLUME_MODES: readonly string[] = ['Block', 'Filesystem'];
@@ -46,6 +47,7 @@ export function validateClaimSpec(errors: FieldErrors, at: string, spec: Sent<Pe
   if (storage === undefined) errors.required(`${at}.resources[storage]`);
   else validatePositive(errors, `${at}.resources[storage]`, storage);
   errors.optionalName(`${at}.storageClassName`, spec.storageClassName, dns1123Subdomain);
+  errors.optionalName(`${at}.volumeAttributesClassName`, spec.volumeAttributesClassName, dns1123Subdomain);
   errors.oneOf(`${at}.volumeMode`, spec.volumeMode, VOLUME_MODES);
   validateDataSource(errors, `${at}.dataSource`, spec.dataSource);
   validateDataSource(errors, `${at}.dataSourceRef`, spec.dataSourceRef);
@@ -75,6 +77,7 @@ function withOldMutable(claim: Sent<PersistentVolumeClaim>, before: Sent<Persist
   const upgraded = annotated !== undefined && annotated === claim.spec?.storageClassName;
   if (old.storageClassName === undefined && (annotated === undefined || upgraded)) keep('storageClassName');
   if (before.status?.phase === 'Bound') {
+    keep('volumeAttributesClassName');
     const requests = { ...claim.spec?.resources?.requests };
     const storage = old.resources?.requests?.['storage'];
     if (storage === undefined) delete requests['storage'];
@@ -95,6 +98,7 @@ export function validateClaimUpdate(
       'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims\n';
     errors.forbidden('spec', text + lineDifference(compared, old.spec ?? {}));
   }
+  validateClaimAttributesUpdate(errors, claim, old);
   const size = storageOf(claim.spec?.resources?.requests);
   const granted = storageOf(old.status?.capacity);
   if (size.compare(storageOf(old.spec?.resources?.requests)) < 0 && (granted.isZero || size.compare(granted) <= 0)) {

@@ -12,6 +12,7 @@ import {
 import type { DeepReadonly, KubeObject, ObjectMeta } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
 import type { FieldErrors } from './field-errors.js';
+import { ipAddressName } from './service-cidrs.js';
 
 const MAX_ANNOTATIONS_BYTES = 256 * 1024;
 const STANDARD_FINALIZERS = new Set(['kubernetes', 'orphan', 'foregroundDeletion']);
@@ -29,6 +30,7 @@ const NAME_RULES: Readonly<Record<string, NameCheck>> = {
   '/Service': dns1035Label,
   'apiregistration.k8s.io/APIService': pathSegmentName,
   'batch/CronJob': cronJobName,
+  'networking.k8s.io/IPAddress': ipAddressName,
   'certificates.k8s.io/CertificateSigningRequest': pathSegmentName,
   [`${RBAC}/ClusterRole`]: pathSegmentName,
   [`${RBAC}/ClusterRoleBinding`]: pathSegmentName,

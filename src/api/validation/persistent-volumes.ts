@@ -9,6 +9,7 @@ import { validateNodeSelector } from './node-selector.js';
 import type { Sent } from './sent.js';
 import { validateDriverName } from './storage.js';
 import { validateVolumeSource } from './volumes.js';
+import { validateVolumeAttributes, validateVolumeAttributesUpdate } from './volume-attributes.js';
 
 /** The fields of a volume's spec that are not a source. */
 const NOT_SOURCES = new Set([
@@ -64,6 +65,7 @@ function validateVolumeSpec(errors: FieldErrors, spec: Sent<PersistentVolumeSpec
     errors.forbidden('spec.persistentVolumeReclaimPolicy', text);
   }
   errors.optionalName('spec.storageClassName', spec.storageClassName, dns1123Subdomain);
+  validateVolumeAttributes(errors, spec);
   errors.oneOf('spec.volumeMode', spec.volumeMode, VOLUME_MODES);
 }
 
@@ -84,6 +86,7 @@ export function validateVolumeUpdate(
     const text = `spec.persistentvolumesource is immutable after creation\n${lineDifference(now, before)}`;
     errors.forbidden('spec.persistentvolumesource', text);
   }
+  validateVolumeAttributesUpdate(errors, spec, old);
   if (spec?.volumeMode !== old.spec?.volumeMode) errors.immutable('spec.volumeMode', spec?.volumeMode);
   if (old.spec?.nodeAffinity !== undefined && !semanticEqual(spec?.nodeAffinity, old.spec.nodeAffinity)) {
     errors.immutable('spec.nodeAffinity', spec?.nodeAffinity);

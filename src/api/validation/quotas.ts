@@ -146,19 +146,24 @@ function validateQuotaAmounts(errors: FieldErrors, at: string, amounts: Amounts)
   }
 }
 
-const POD_SCOPES = new Set([
+const SCOPES = new Set([
   'Terminating',
   'NotTerminating',
   'NotBestEffort',
   'BestEffort',
   'PriorityClass',
   'CrossNamespacePodAffinity',
+  'VolumeAttributesClass',
 ]);
 const COMPUTE = new Set(['pods', 'cpu', 'memory', 'requests.cpu', 'requests.memory', 'limits.cpu', 'limits.memory']);
 
 /** Whether a quota of a resource can be narrowed down by a scope. */
 const scopeFits = (scope: string, resource: string) =>
-  scope === 'BestEffort' ? resource === 'pods' : COMPUTE.has(resource) || resource.includes('ephemeral-storage');
+  scope === 'VolumeAttributesClass'
+    ? resource === 'persistentvolumeclaims' || resource === 'requests.storage'
+    : scope === 'BestEffort'
+      ? resource === 'pods'
+      : COMPUTE.has(resource) || resource.includes('ephemeral-storage');
 
 function validateScopes(
   errors: FieldErrors,
@@ -167,7 +172,7 @@ function validateScopes(
   spec: Sent<ResourceQuotaSpec>,
 ): void {
   for (const scope of scopes) {
-    if (!POD_SCOPES.has(scope)) {
+    if (!SCOPES.has(scope)) {
       errors.invalid(field, scopes, 'unsupported scope');
       continue;
     }
@@ -191,7 +196,7 @@ export function validateResourceQuota(errors: FieldErrors, { spec = {} }: Sent<R
   const expressions = spec.scopeSelector?.matchExpressions ?? [];
   const at = 'spec.scopeSelector.matchExpressions';
   expressions.forEach(({ scopeName = '', operator = '', values = [] }, index) => {
-    const exists = scopeName !== 'PriorityClass' && POD_SCOPES.has(scopeName);
+    const exists = scopeName !== 'PriorityClass' && scopeName !== 'VolumeAttributesClass' && SCOPES.has(scopeName);
     if (exists && operator !== 'Exists') {
       errors.invalid(
         `${at}.operator`,
@@ -213,10 +218,10 @@ export function validateResourceQuota(errors: FieldErrors, { spec = {} }: Sent<R
     } else if (!['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator)) {
       errors.invalid(`${at}.operator`, operator, 'not a valid selector operator');
     }
-    if (!POD_SCOPES.has(scopeName)) errors.invalid(`${at}[${index}].scopeName`, scopeName, 'unsupported scope');
+    if (!SCOPES.has(scopeName)) errors.invalid(`${at}[${index}].scopeName`, scopeName, 'unsupported scope');
   });
   if (expressions.length > 0) {
-    const scopes = expressions.map(({ scopeName }) => scopeName ?? '').filter((scope) => POD_SCOPES.has(scope));
+    const scopes = expressions.map(({ scopeName }) => scopeName ?? '').filter((scope) => SCOPES.has(scope));
     validateScopes(errors, at, scopes, spec);
   }
 }

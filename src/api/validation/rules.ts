@@ -18,6 +18,7 @@ import * as cluster from './cluster.js';
 import * as events from './events.js';
 import type { FieldErrors } from './field-errors.js';
 import * as flowcontrol from './flowcontrol.js';
+import { validateMutatingPolicy, validateMutatingPolicyBinding } from './mutating-policies.js';
 import * as networking from './networking.js';
 import * as volumes from './persistent-volumes.js';
 import { validatePodTemplateObject } from './pod-template.js';
@@ -26,8 +27,10 @@ import * as pod from './pod.js';
 import * as policy from './policy.js';
 import * as quotas from './quotas.js';
 import * as rbac from './rbac.js';
+import * as cidrs from './service-cidrs.js';
 import * as service from './service.js';
 import * as storage from './storage.js';
+import { validateAttributesClass, validateAttributesClassUpdate } from './volume-attributes.js';
 import { validateWebhooks } from './webhooks.js';
 import * as workloads from './workloads.js';
 
@@ -94,6 +97,8 @@ export const RULES: Readonly<Record<string, KindRules>> = {
     status: rule(service.validateServiceStatus),
   },
   '/ServiceAccount': {},
+  'admissionregistration.k8s.io/MutatingAdmissionPolicy': rules(validateMutatingPolicy),
+  'admissionregistration.k8s.io/MutatingAdmissionPolicyBinding': rules(validateMutatingPolicyBinding),
   'admissionregistration.k8s.io/MutatingWebhookConfiguration': rules(validateWebhooks),
   'admissionregistration.k8s.io/ValidatingWebhookConfiguration': rules(validateWebhooks),
   'admissionregistration.k8s.io/ValidatingAdmissionPolicy': rules(policies.validateAdmissionPolicy),
@@ -128,6 +133,8 @@ export const RULES: Readonly<Record<string, KindRules>> = {
     status: rule(networking.validateIngressStatus),
   },
   'networking.k8s.io/IngressClass': rules(networking.validateIngressClass, networking.validateIngressClassUpdate),
+  'networking.k8s.io/IPAddress': rules(cidrs.validateIpAddress, cidrs.validateIpAddressUpdate),
+  'networking.k8s.io/ServiceCIDR': rules(cidrs.validateServiceCidr, cidrs.validateServiceCidrUpdate),
   'networking.k8s.io/NetworkPolicy': rules(networking.validateNetworkPolicy),
   'node.k8s.io/RuntimeClass': rules(policy.validateRuntimeClass, policy.validateRuntimeClassUpdate),
   'policy/PodDisruptionBudget': rules(policy.validateDisruptionBudget),
@@ -151,5 +158,6 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   'storage.k8s.io/CSINode': rules(storage.validateCsiNode, storage.validateCsiNodeUpdate),
   'storage.k8s.io/CSIStorageCapacity': rules(storage.validateStorageCapacity, storage.validateStorageCapacityUpdate),
   'storage.k8s.io/StorageClass': rules(storage.validateStorageClass, storage.validateStorageClassUpdate),
+  'storage.k8s.io/VolumeAttributesClass': rules(validateAttributesClass, validateAttributesClassUpdate),
   'storage.k8s.io/VolumeAttachment': rules(storage.validateVolumeAttachment, storage.validateVolumeAttachmentUpdate),
 };

@@ -19,11 +19,10 @@ const FS_GROUP_POLICIES = ['File', 'None', 'ReadWriteOnceWithFSType'];
 const MIN_TOKEN_SECONDS = 600;
 const MAX_TOKEN_SECONDS = 2 ** 32;
 
-export function validateStorageClass(errors: FieldErrors, storage: Sent<StorageClass>): void {
-  const { provisioner = '', parameters = {}, reclaimPolicy, volumeBindingMode } = storage;
-  if (provisioner === '') errors.required('provisioner');
-  else
-    for (const detail of qualifiedName(provisioner.toLowerCase())) errors.invalid('provisioner', provisioner, detail);
+export function validateParameters(
+  errors: FieldErrors,
+  parameters: Readonly<Record<string, string | undefined>>,
+): void {
   const keys = Object.keys(parameters);
   if (keys.length > MAX_PARAMETERS) errors.tooLong('parameters', MAX_PARAMETERS);
   let bytes = 0;
@@ -32,6 +31,14 @@ export function validateStorageClass(errors: FieldErrors, storage: Sent<StorageC
     bytes += Buffer.byteLength(key) + Buffer.byteLength(parameters[key] ?? '');
   }
   if (bytes > MAX_PARAMETERS_BYTES) errors.tooLong('parameters', MAX_PARAMETERS_BYTES);
+}
+
+export function validateStorageClass(errors: FieldErrors, storage: Sent<StorageClass>): void {
+  const { provisioner = '', parameters = {}, reclaimPolicy, volumeBindingMode } = storage;
+  if (provisioner === '') errors.required('provisioner');
+  else
+    for (const detail of qualifiedName(provisioner.toLowerCase())) errors.invalid('provisioner', provisioner, detail);
+  validateParameters(errors, parameters);
   if (reclaimPolicy) errors.oneOf('reclaimPolicy', reclaimPolicy, RECLAIM_POLICIES);
   if (volumeBindingMode === undefined) errors.required('volumeBindingMode');
   else errors.oneOf('volumeBindingMode', volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']);
@@ -99,6 +106,17 @@ export function validateCsiDriver(errors: FieldErrors, { metadata, spec }: Sent<
       errors.invalid(`${at}.expirationSeconds`, expirationSeconds, text);
     }
   });
+  const { nodeAllocatableUpdatePeriodSeconds: period, serviceAccountTokenInSecrets: inSecrets } = spec ?? {};
+  if (period !== undefined && period < 10) {
+    errors.invalid('spec.nodeAllocatableUpdatePeriodSeconds', period, 'must be greater than or equal to 10 seconds');
+  }
+  if (inSecrets !== undefined && audiences.size === 0) {
+    errors.invalid(
+      'spec.serviceAccountTokenInSecrets',
+      inSecrets,
+      'serviceAccountTokenInSecrets is set but no tokenRequests are specified',
+    );
+  }
   for (const mode of spec?.volumeLifecycleModes ?? []) {
     errors.oneOf('spec.volumeLifecycleModes', mode, ['Ephemeral', 'Persistent']);
   }
@@ -131,12 +149,16 @@ export function validateCsiNode(errors: FieldErrors, { spec }: Sent<CSINode>): v
   });
 }
 
+/** How many volumes a node can have may change. */
+const fixedPart = (driver: object) => ({ ...driver, allocatable: {} });
+
 export function validateCsiNodeUpdate(errors: FieldErrors, { spec }: Sent<CSINode>, old: Sent<CSINode>): void {
   const before = new Map((old.spec?.drivers ?? []).map((driver) => [driver.name, driver]));
   for (const driver of spec?.drivers ?? []) {
     const present = before.get(driver.name);
     // Not a path of the object, but what upstream says.
-    if (present !== undefined && !semanticEqual(driver, present)) errors.immutable('CSINodeDriver', driver);
+    if (present !== undefined && !semanticEqual(fixedPart(driver), fixedPart(present)))
+      errors.immutable('CSINodeDriver', driver);
   }
 }
 

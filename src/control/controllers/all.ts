@@ -51,11 +51,14 @@ import { replicaSetController, replicationController, type ReplicaSetOptions } f
 import { resourceClaimControllers } from './resourceclaim/controllers.js';
 import { resourceQuotaController } from './resourcequota/controller.js';
 import { serviceAllocationController } from './serviceallocation/controller.js';
+import { ipAddressController } from './servicecidr/addresses.js';
+import { serviceCidrController, type ServiceCidrOptions } from './servicecidr/controller.js';
 import { serviceAccountController, type ServiceAccountOptions } from './serviceaccount/controller.js';
 import { serviceAccountTokensController, type ServiceAccountTokensOptions } from './serviceaccounttokens/controller.js';
 import { ttlAfterFinishedController } from './ttlafterfinished/controller.js';
 import { statefulSetController, type StatefulSetOptions } from './statefulset/controller.js';
 import { validatingAdmissionPolicyStatusController } from './validatingadmissionpolicystatus/controller.js';
+import { attributesClassProtectionController } from './volumeprotection/attributes-classes.js';
 import { snapshotDefinitionsController, volumeSnapshotController } from './volumesnapshot/controller.js';
 import {
   claimProtectionController,
@@ -95,6 +98,8 @@ export interface ControllersOptions
   readonly emptyRemote?: NamespaceOptions['emptyRemote'];
   /** By whom they know this cluster's peers; without it nothing is published. */
   readonly frontProxy?: FrontProxyAuthority;
+  /** The cluster's own ranges; without them no ServiceCIDR or IPAddress is kept. */
+  readonly networks?: ServiceCidrOptions;
   readonly loadBalancer?: LoadBalancerOptions;
   /** What upstream kubelets are told; without it none can join. */
   readonly kubeletNodes?: KubeletNodesOptions;
@@ -170,6 +175,9 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     bootstrapTokensController(deps),
     policyWarningsController(deps),
     ...(options.kubeletNodes ? [kubeletNodesController(deps, options.kubeletNodes)] : []),
+    ...(options.networks ? [serviceCidrController(deps, options.networks), ipAddressController(deps)] : []),
+    nodeLifecycleController(deps, options.nodeLiveness, options.nodeLifecycle),
+    taintEvictionController(deps, options.nodeLiveness, options.taintEviction),
     replicaSetController(deps, options.replicaSet),
     replicationController(deps, options.replicaSet),
     deploymentController(deps, options.deployment),
@@ -209,6 +217,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     claimProtectionController(deps),
     snapshotSourceProtectionController(deps),
     volumeProtectionController(deps),
+    attributesClassProtectionController(deps),
     ...(options.podAutoscaler ? [podAutoscalerController(deps, options.podAutoscaler)] : []),
     podGcController(deps, options.podGc),
     eventTtlController(deps, options.eventTtl),

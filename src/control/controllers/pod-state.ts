@@ -38,3 +38,7 @@ export function availableInMs(pod: ReadonlyPod, minReadySeconds: number, nowMs: 
 export function maxRestarts({ status }: ReadonlyPod): number {
   return Math.max(0, ...(status?.containerStatuses ?? []).map(({ restartCount }) => restartCount));
 }
+
+/** Being deleted, and not ended yet. */
+export const isPodTerminating = ({ metadata, status }: DeepReadonly<Pod>): boolean =>
+  metadata.deletionTimestamp !== undefined && status?.phase !== 'Succeeded' && status?.phase !== 'Failed';

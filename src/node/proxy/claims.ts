@@ -70,6 +70,8 @@ export function settleClaims(
     if (nodePort > 0) claims.take(`node ${portName(nodePort, protocol)}`, name);
   for (const { hostPort, protocol, pod } of hostPorts) claims.take(`host ${portName(hostPort, protocol)}`, pod);
 
+  // Those of added ServiceCIDRs are outside the reserved networks.
+  const clusterIps = new Set(served.map(({ clusterIp }) => clusterIp));
   const refusal = (port: ServicePortState, ip: IpAddress, assigned: boolean): string | undefined => {
     const at = portName(port.port, port.protocol);
     if (!assigned && reserved.peerPorts.has(at)) return 'the port is reserved for the agents';
@@ -81,7 +83,7 @@ export function settleClaims(
     } else {
       const special = specialRangeOf(ip);
       if (special) return `the address is ${special}`;
-      if (reserved.networks.some((network) => inNetwork(ip, network)))
+      if (clusterIps.has(ip) || reserved.networks.some((network) => inNetwork(ip, network)))
         return 'the address is in the range of pods or Services';
     }
     return claims.take(`${ip} ${at}`, port.name) ? undefined : TAKEN;

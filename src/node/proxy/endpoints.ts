@@ -14,7 +14,7 @@ import {
   type IpFamily,
 } from '../../base/ip-address.js';
 import type { ServicePort } from '../../api/types/core-v1.js';
-import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import type { EndpointHints, EndpointSlice } from '../../api/types/discovery-v1.js';
 
 export interface EndpointState {
   readonly ip: IpAddress;
@@ -26,6 +26,7 @@ export interface EndpointState {
 export interface Candidate extends EndpointState {
   readonly ready: boolean;
   readonly servingTerminating: boolean;
+  readonly hints?: EndpointHints | undefined;
 }
 
 /** Takes a sentence about a value that was left out. */
@@ -78,7 +79,14 @@ export function candidatesOf(
       // While an endpoint moves between slices it is in both: the usable one counts.
       const key = `${ip}:${target}`;
       if (!found.get(key)?.ready)
-        found.set(key, { ip, port: target, local, ready, servingTerminating: serving && terminating });
+        found.set(key, {
+          ip,
+          port: target,
+          local,
+          ready,
+          servingTerminating: serving && terminating,
+          hints: endpoint.hints,
+        });
     }
   }
   return [...found.values()].sort((a, b) => (a.ip === b.ip ? a.port - b.port : a.ip < b.ip ? -1 : 1));
@@ -88,4 +96,26 @@ export function choose(candidates: readonly Candidate[]): EndpointState[] {
   const ready = candidates.filter((candidate) => candidate.ready);
   const chosen = ready.length > 0 ? ready : candidates.filter((candidate) => candidate.servingTerminating);
   return chosen.map(({ ip, port, local }) => ({ ip, port, local }));
+}
+
+/**
+ * The ready endpoints that are hinted for this node, else those for its zone, else all candidates. Hints of a kind count only when every
+ * ready endpoint has them: while they are being added or removed, a few endpoints would get all the traffic.
+ */
+export function nearest(
+  candidates: readonly Candidate[],
+  nodeName: string,
+  zone: string | undefined,
+): readonly Candidate[] {
+  if (!candidates.some(({ hints }) => hints)) return candidates;
+  const ready = candidates.filter((candidate) => candidate.ready);
+  for (const [kind, here] of [
+    ['forNodes', nodeName],
+    ['forZones', zone],
+  ] as const) {
+    if (!ready.every(({ hints }) => hints?.[kind]?.length)) continue;
+    const near = ready.filter(({ hints }) => hints?.[kind]?.some(({ name }) => name === here));
+    if (near.length > 0) return near;
+  }
+  return candidates;
 }

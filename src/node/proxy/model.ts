@@ -20,7 +20,7 @@ import { keyOf } from '../../api/object.js';
 import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service, ServicePort } from '../../api/types/core-v1.js';
-import { candidatesOf, choose, isNodeLoopback, type EndpointState, type Report } from './endpoints.js';
+import { candidatesOf, choose, isNodeLoopback, nearest, type EndpointState, type Report } from './endpoints.js';
 import { SERVED_BY_AGENTS } from './dns-heartbeat.js';
 
 export type { EndpointState };
@@ -44,7 +44,7 @@ export interface ServicePortState {
   readonly affinitySeconds: number;
   readonly externalLocal: boolean;
   readonly internalLocal: boolean;
-  /** Endpoints of the Cluster policy. */
+  /** Endpoints of the Cluster policy: the nearest ones where they have hints. */
   readonly cluster: readonly EndpointState[];
   /** Endpoints of the Local policy: those on this node. Empty unless a policy is Local. */
   readonly local: readonly EndpointState[];
@@ -167,6 +167,7 @@ export function servicePorts(
   nodeName: string,
   family: IpFamily = 'IPv4',
   report: Report = ignore,
+  zone?: string,
 ): readonly ServicePortState[] {
   const clusterIp = clusterIpOf(service, family, report);
   if (clusterIp === undefined) return [];
@@ -194,7 +195,7 @@ export function servicePorts(
       if (isNodeLoopback(ip)) report(`the endpoint ${ip} is a loopback address and is ignored`);
       return !isNodeLoopback(ip);
     });
-    const cluster = choose(candidates);
+    const cluster = choose(nearest(candidates, nodeName, zone));
     const local = internalLocal || externalLocal ? choose(candidates.filter((endpoint) => endpoint.local)) : [];
     return {
       name: port.name ? `${name}:${port.name}` : name,

@@ -15,6 +15,7 @@ import type { ClusterIpv6 } from '../../api/cluster-ipv6.js';
 import { keyOf } from '../../api/object.js';
 import type { Node, Pod, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import { zoneOf } from '../../api/topology.js';
 import type { Client } from '../../client/client.js';
 import { Controller } from '../../client/controller.js';
 import { Informer } from '../../client/informer.js';
@@ -183,7 +184,13 @@ class NodeProxy implements Proxy {
       },
     });
     this.pods = new Informer(deps, PODS, { fieldSelector: `spec.nodeName=${options.nodeName}` });
-    const sources = { services: this.services, slices: reachableSlices(this.slices, deps.hosts), pods: this.pods };
+    const zone = () => zoneOf(deps.nodes?.get('', options.nodeName));
+    const sources = {
+      services: this.services,
+      slices: reachableSlices(this.slices, deps.hosts),
+      pods: this.pods,
+      zone,
+    };
     this.tracker = new StateTracker(sources, options.nodeName, 'IPv4', deps.place);
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
     this.controller = new Controller(deps, {
@@ -223,6 +230,12 @@ class NodeProxy implements Proxy {
       pod.spec?.initContainers?.some((container) => container.ports?.some(({ hostPort }) => hostPort));
     const pod = (object: Pod) => (hasHostPort(object) ? wake() : undefined);
     this.pods.addHandler({ onUpsert: pod, onDelete: pod });
+    this.deps.nodes?.addHandler({
+      onUpsert: (node, before) => {
+        if (node.metadata.name !== this.options.nodeName || zoneOf(node) === zoneOf(before)) return;
+        for (const one of this.services.list()) service(one);
+      },
+    });
     this.deps.nodes?.addHandler({
       onUpsert: (node, before) => (sameJson(node.status?.addresses, before?.status?.addresses) ? undefined : wake()),
       onDelete: wake,

@@ -36,6 +36,8 @@ export interface TrackerSources {
   readonly services: Lister<Service>;
   readonly slices: Lister<EndpointSlice>;
   readonly pods: Lister<Pod>;
+  /** This node's; mark all when it changes. */
+  readonly zone?: () => string | undefined;
 }
 
 interface Tracked {
@@ -118,7 +120,8 @@ export class StateTracker {
     const before = this.tracked.get(key)?.ports ?? [];
     const slices = this.sources.slices.byIndex(BY_SERVICE, key);
     let problem: string | undefined;
-    const ports = servicePorts(service, slices, nodeName, family, (message) => (problem ??= message)).map((made, i) => {
+    const report = (message: string) => void (problem ??= message);
+    const ports = servicePorts(service, slices, nodeName, family, report, this.sources.zone?.()).map((made, i) => {
       const port = place === undefined ? made : atOwnAddress(made, place);
       const old = before[i];
       return old && isDeepStrictEqual(old, port) ? old : port;

@@ -1,4 +1,5 @@
 /** A range that addresses are handed out of, by their place in it. */
+import { firstAddress, prefixLength, type IpNetwork } from '../../base/ip-address.js';
 import { formatIp6, parseCidr6, parseIp6 } from '../../base/ipv6.js';
 import { formatIpv4, parseIpv4, parseIpv4Range } from './ipv4.js';
 
@@ -8,9 +9,9 @@ export interface AddressRange {
   readonly end: number;
   /** Addresses from here on are handed out first: the band before is left for fixed ones (KEP-3070). */
   readonly bandEnd: number;
-  at(offset: number): string;
+  readonly at: (offset: number) => string;
   /** Undefined for what is not in the range. */
-  offsetOf(address: string): number | undefined;
+  readonly offsetOf: (address: string) => number | undefined;
 }
 
 /** More is not needed, and larger numbers would not be exact. */
@@ -20,11 +21,16 @@ const bandOf = (size: number) => (size <= 32 ? 0 : Math.min(256, Math.max(16, Ma
 
 /** Throws when `cidr` is not a network of either family. */
 export function addressRange(cidr: string): AddressRange {
-  return cidr.includes(':') ? range6(cidr) : range4(cidr);
+  return cidr.includes(':') ? range6(cidr) : range4(cidr, parseIpv4Range(cidr));
 }
 
-function range4(cidr: string): AddressRange {
-  const { first, size } = parseIpv4Range(cidr);
+/** For a network of any size, also one that has no address to give. */
+export function rangeOfNetwork(network: IpNetwork): AddressRange {
+  if (network.includes(':')) return range6(network);
+  return range4(network, { first: parseIpv4(firstAddress(network)) ?? 0, size: 2 ** (32 - prefixLength(network)) });
+}
+
+function range4(cidr: string, { first, size }: { readonly first: number; readonly size: number }): AddressRange {
   return {
     cidr,
     // The last is the broadcast address.

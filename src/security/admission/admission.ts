@@ -37,6 +37,8 @@ export interface AdmissionAttributes {
   readonly name: string;
   readonly user: Requester;
   readonly dryRun: boolean;
+  /** The object has been through mutation once, before webhooks were asked about it. */
+  readonly isReinvocation?: boolean;
   readonly effects: AdmissionEffects;
   /** The object to be stored, or the body of a subresource that has its own; plugins change it in place. Absent for DELETE. */
   readonly object?: KubeObject;
@@ -57,8 +59,8 @@ export interface AdmissionPlugin {
   readonly name: string;
   /** Whether the plugin has anything to do; asked first, must be cheap. */
   handles(attributes: AdmissionAttributes): boolean;
-  /** Changes `attributes.object` in place. Throws an `ApiError` to refuse. */
-  admit?(attributes: AdmissionAttributes, lookups: AdmissionLookups): void;
+  /** Changes `attributes.object` in place. Throws an `ApiError` to refuse. `reinvokeEarlier` runs the plugins before this one again. */
+  admit?(attributes: AdmissionAttributes, lookups: AdmissionLookups, reinvokeEarlier?: () => void): void;
   /** Throws an `ApiError` to refuse. */
   validate?(attributes: AdmissionAttributes, lookups: AdmissionLookups): void;
   /** The write of `attributes.object` (or the deletion of `oldObject`) has been done in this transaction. */
@@ -70,8 +72,11 @@ export class AdmissionChain {
   constructor(private readonly plugins: readonly AdmissionPlugin[]) {}
 
   admit(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {
-    for (const plugin of this.plugins)
-      if (plugin.admit && plugin.handles(attributes)) plugin.admit(attributes, lookups);
+    for (const plugin of this.plugins) {
+      if (!plugin.admit || !plugin.handles(attributes)) continue;
+      const earlier = () => new AdmissionChain(this.plugins.slice(0, this.plugins.indexOf(plugin)));
+      plugin.admit(attributes, lookups, () => earlier().admit(attributes, lookups));
+    }
   }
 
   validate(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {

@@ -23,7 +23,12 @@ import { resourceClaimAdmission } from './resource-claims.js';
 import { ResourceQuotaAdmission } from './resource-quota.js';
 import { runtimeClass } from './runtime-class.js';
 import { DEFAULT_SERVICE_ALLOCATION, ServiceAllocation, type ServiceAllocationOptions } from './service-allocation.js';
-import { defaultStorageClass, persistentVolumeClaimResize, storageObjectInUseProtection } from './storage.js';
+import {
+  defaultStorageClass,
+  ownVolumeAttributes,
+  persistentVolumeClaimResize,
+  storageObjectInUseProtection,
+} from './storage.js';
 import { taintNodesByCondition } from './taint-nodes.js';
 import { cloudNodes } from './cloud-nodes.js';
 import { upstreamKubelets } from './upstream-kubelets.js';
@@ -66,6 +71,7 @@ export function createDefaultAdmission(
     defaultStorageClass,
     storageObjectInUseProtection,
     persistentVolumeClaimResize,
+    ownVolumeAttributes,
     runtimeClass,
     certificateRequestAdmission,
     defaultIngressClass,

@@ -2,16 +2,20 @@
  * Addresses, of both families where the cluster has them, and node ports of Services. What is in use is kept in an index that is fed by this plugin's own commits and
  * by {@link ServiceAllocation.observe}; every hit is checked against the state of the write, and the index is rebuilt
  * from that state whenever it may have missed something. So two Services never share an address in one component.
+ *
+ * Addresses come from the cluster's own ranges, and when those are full from added ServiceCIDRs, in the order of their names.
  */
 import { parseAddress } from '../../base/ip-address.js';
 import type { Random } from '../../base/random.js';
 import { ApiError, invalid, type FieldError } from '../../api/errors.js';
 import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../api/cluster-ipv6.js';
 import type { KubeObject } from '../../api/object.js';
+import { isAllocatable, isMirror, networksOf } from '../../api/service-cidrs.js';
+import type { IPAddress, ServiceCIDR } from '../../api/types/networking-v1.js';
 import type { ConfigMap, Service, ServicePort, ServiceSpec } from '../../api/types/core-v1.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin } from './admission.js';
-import { addressRange, type AddressRange } from './address-range.js';
-import { settleFamilies, type Family } from './service-families.js';
+import { addressRange, rangeOfNetwork, type AddressRange } from './address-range.js';
+import { familyOf, settleFamilies, type Family } from './service-families.js';
 
 export interface ServiceAllocationOptions {
   /** IPv4 CIDR of cluster addresses, e.g. `10.96.0.0/16`. */
@@ -25,6 +29,7 @@ export const DEFAULT_SERVICE_ALLOCATION: ServiceAllocationOptions = Object.freez
   nodePorts: Object.freeze({ from: 30000, to: 32767 }),
 });
 
+const NETWORKING = 'networking.k8s.io';
 /** Random attempts before walking the range. */
 const RANDOM_ATTEMPTS = 64;
 
@@ -162,7 +167,9 @@ export class ServiceAllocation implements AdmissionPlugin {
       const address = asked[index];
       const range = ranges.get(family as Family);
       if (!address) return range ? [this.freeAddress(range, id, name, lookups)] : [];
-      if (range) this.checkRequestedAddress(range, address, asked, id, name, lookups);
+      // What a Service has stays its own, also when its range has gone.
+      if (range && !old?.clusterIPs?.includes(address))
+        this.checkRequestedAddress(range, address, asked, id, name, lookups);
       return [address];
     });
     const [first] = spec.clusterIPs;
@@ -199,36 +206,46 @@ export class ServiceAllocation implements AdmissionPlugin {
         `[]string{${asked.map((ip) => JSON.stringify(ip)).join(', ')}}`,
         `failed to allocate IP ${address}: ${why}`,
       );
-    const offset = range.offsetOf(address);
-    if (offset === undefined || offset === 0 || offset >= range.end) {
-      throw refused(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${range.cidr}`);
+    const isIn = ({ offsetOf, end }: AddressRange) => {
+      const offset = offsetOf(address);
+      return offset !== undefined && offset > 0 && offset < end;
+    };
+    if (!isIn(range) && !addedRanges(range, lookups).some(isIn)) {
+      const valid = [range, ...addedRanges(range, lookups)].map(({ cidr }) => cidr).join(', ');
+      throw refused(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${valid}`);
     }
-    if (this.holder(this.index.ips, canonical, 'ips', id, lookups) !== undefined) {
-      throw refused('provided IP is already allocated');
-    }
+    if (this.isTaken(canonical, id, lookups)) throw refused('provided IP is already allocated');
   }
 
-  private freeAddress(range: AddressRange, id: string, name: string, lookups: AdmissionLookups): string {
-    const { end, bandEnd } = range;
-    const isFree = (offset: number) => {
-      const text = range.at(offset);
-      return this.holder(this.index.ips, text, 'ips', id, lookups) === undefined ? text : undefined;
-    };
-    const upper = end - Math.max(1, bandEnd);
-    for (let attempt = 0; attempt < RANDOM_ATTEMPTS && upper > 0; attempt++) {
-      const found = isFree(Math.max(1, bandEnd) + this.deps.random.int(upper));
-      if (found) return found;
+  /** By another Service, or by an IPAddress that somebody made for something else. */
+  private isTaken(ip: string, id: string, lookups: AdmissionLookups): boolean {
+    if (this.holder(this.index.ips, ip, 'ips', id, lookups) !== undefined) return true;
+    const reserved = lookups.get(NETWORKING, 'ipaddresses', '', ip) as IPAddress | undefined;
+    if (reserved === undefined || isMirror(reserved)) return false;
+    const { resource, namespace, name } = reserved.spec.parentRef;
+    return resource !== 'services' || `${namespace}/${name}` !== id;
+  }
+
+  private freeAddress(own: AddressRange, id: string, name: string, lookups: AdmissionLookups): string {
+    // .1 and .10 stay the cluster's own.
+    const kept = [own.at(1), own.at(10)];
+    const isFree = (ip: string) => !kept.includes(ip) && !this.isTaken(ip, id, lookups);
+    let found = this.freeIn(own, isFree);
+    for (const range of found === undefined ? addedRanges(own, lookups) : []) found ??= this.freeIn(range, isFree);
+    if (found === undefined) throw internalError(`failed to allocate a serviceIP for ${name}: range is full`);
+    return found;
+  }
+
+  private freeIn({ end, bandEnd, at }: AddressRange, isFree: (ip: string) => boolean): string | undefined {
+    const first = Math.max(1, bandEnd);
+    for (let attempt = 0; attempt < RANDOM_ATTEMPTS && first < end; attempt++) {
+      const ip = at(first + this.deps.random.int(end - first));
+      if (isFree(ip)) return ip;
     }
-    // The upper part is crowded: every address in turn, the reserved band last; .1 and .10 stay the cluster's own.
-    for (let offset = Math.max(1, bandEnd); offset < end; offset++) {
-      const found = isFree(offset);
-      if (found) return found;
-    }
-    for (let offset = 2; offset < bandEnd; offset++) {
-      const found = offset === 10 ? undefined : isFree(offset);
-      if (found) return found;
-    }
-    throw internalError(`failed to allocate a serviceIP for ${name}: range is full`);
+    // The upper part is crowded: every address in turn, the reserved band last.
+    for (let offset = first; offset < end; offset++) if (isFree(at(offset))) return at(offset);
+    for (let offset = 1; offset < bandEnd; offset++) if (isFree(at(offset))) return at(offset);
+    return undefined;
   }
 
   private allocatePorts(spec: ServiceSpec, id: string, name: string, lookups: AdmissionLookups): void {
@@ -279,6 +296,14 @@ export class ServiceAllocation implements AdmissionPlugin {
     throw internalError(`failed to allocate a nodePort for ${name}: range is full`);
   }
 }
+
+/** The ranges of ServiceCIDRs in the family of the cluster's own range, other than that. */
+const addedRanges = (own: AddressRange, lookups: AdmissionLookups): AddressRange[] =>
+  (lookups.list(NETWORKING, 'servicecidrs') as readonly ServiceCIDR[])
+    .filter(isAllocatable)
+    .flatMap(networksOf)
+    .filter((cidr) => cidr !== own.cidr && familyOf(cidr) === familyOf(own.cidr))
+    .map(rangeOfNetwork);
 
 /** Ports at the beginning of the range that are given out last, so that fixed ones are free (KEP-3668). */
 const staticBand = (size: number) => (size < 16 ? 0 : Math.min(128, Math.max(16, Math.floor(size / 32))));

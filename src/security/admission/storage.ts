@@ -1,9 +1,11 @@
-/** DefaultStorageClass, StorageObjectInUseProtection and PersistentVolumeClaimResize. */
+/** DefaultStorageClass, StorageObjectInUseProtection, PersistentVolumeClaimResize, and the attributes of skein's own volumes. */
 import { ownValue } from '../../base/own-value.js';
 import { forbidden } from '../../api/errors.js';
 import { amountsOf } from '../../api/quota/amounts.js';
 import { namesStorageClass, storageClassOf } from '../../api/quota/usage.js';
-import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { ATTRIBUTES_CLASS_FINALIZER, NO_ATTRIBUTES_TEXT } from '../../api/storage/attributes-classes.js';
+import { SKEIN_DRIVER } from '../../api/storage/claims.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { StorageClass } from '../../api/types/storage-v1.js';
 import type { AdmissionAttributes, AdmissionPlugin } from './admission.js';
 import { newestDefault } from '../../api/default-object.js';
@@ -29,16 +31,18 @@ export const defaultStorageClass: AdmissionPlugin = {
 };
 
 const PROTECTION: Readonly<Record<string, string>> = {
-  persistentvolumeclaims: 'kubernetes.io/pvc-protection',
-  persistentvolumes: 'kubernetes.io/pv-protection',
+  '/persistentvolumeclaims': 'kubernetes.io/pvc-protection',
+  '/persistentvolumes': 'kubernetes.io/pv-protection',
+  'storage.k8s.io/volumeattributesclasses': ATTRIBUTES_CLASS_FINALIZER,
 };
 
-/** Volumes and claims stay while they are used; their controllers take the finalizers away. */
+/** Volumes, claims and attributes classes stay while they are used; their controllers take the finalizers away. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: 'StorageObjectInUseProtection',
-  handles: (attributes) => isCreation(attributes) && ownValue(PROTECTION, attributes.resource) !== undefined,
-  admit({ object, resource }) {
-    const finalizer = PROTECTION[resource];
+  handles: ({ operation, group, resource, subresource }) =>
+    operation === 'CREATE' && subresource === '' && ownValue(PROTECTION, `${group}/${resource}`) !== undefined,
+  admit({ object, group, resource }) {
+    const finalizer = ownValue(PROTECTION, `${group}/${resource}`);
     if (object === undefined || finalizer === undefined) return;
     const present = object.metadata.finalizers ?? [];
     if (!present.includes(finalizer)) object.metadata.finalizers = [...present, finalizer];
@@ -69,5 +73,21 @@ export const persistentVolumeClaimResize: AdmissionPlugin = {
       name,
       'only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize',
     );
+  },
+};
+
+/** Nothing would ever apply a VolumeAttributesClass to one of skein's own volumes, so asking for it is refused. */
+export const ownVolumeAttributes: AdmissionPlugin = {
+  name: 'OwnVolumeAttributes',
+  handles: ({ group, resource, subresource }) => resource === CLAIMS.resource && group === '' && subresource === '',
+  validate({ object, oldObject, name }, lookups) {
+    const [claim, old] = [object, oldObject] as (PersistentVolumeClaim | undefined)[];
+    const { volumeAttributesClassName: wanted, volumeName } = claim?.spec ?? {};
+    if (!claim || !wanted || wanted === old?.spec?.volumeAttributesClassName) return;
+    const driver = volumeName
+      ? (lookups.get('', 'persistentvolumes', '', volumeName) as PersistentVolume | undefined)?.spec?.csi?.driver
+      : (lookups.get('storage.k8s.io', 'storageclasses', '', storageClassOf(claim)) as StorageClass | undefined)
+          ?.provisioner;
+    if (driver === SKEIN_DRIVER) throw forbidden(CLAIMS, name, NO_ATTRIBUTES_TEXT);
   },
 };

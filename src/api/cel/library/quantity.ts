@@ -46,11 +46,15 @@ function asInteger(quantity: Quantity): bigint {
   return quantity.nano / NANO;
 }
 
+const sign = ([a]: readonly Value[]) => (of(a).nano > 0n ? 1n : of(a).nano < 0n ? -1n : 0n);
+
 const Q = 'kubernetes.Quantity';
 export const quantityLibrary: FunctionTable = {
   [`quantity(string): ${Q}`]: ([text]) => quantityValue(parse(text as string)),
   'isQuantity(string): bool': ([text]) => isQuantity(text as string),
-  [`${Q}.sign(): int`]: ([a]) => (of(a).nano > 0n ? 1n : of(a).nano < 0n ? -1n : 0n),
+  [`sign(${Q}): int`]: sign,
+  // As Kubernetes documents it, though it has only the other form.
+  [`${Q}.sign(): int`]: sign,
   [`${Q}.isInteger(): bool`]: ([a]) => isInteger(of(a)),
   [`${Q}.asInteger(): int`]: ([a]) => asInteger(of(a)),
   [`${Q}.asApproximateFloat(): double`]: ([a]) => Number(of(a).nano) / 1e9,

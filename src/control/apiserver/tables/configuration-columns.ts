@@ -109,6 +109,17 @@ export function storageClassName({ metadata }: KubeObject): string {
   return `${metadata.name ?? ''}${isDefault ? ' (default)' : ''}`;
 }
 
+const PARAM_KIND = col<admission.ValidatingAdmissionPolicy>('ParamKind', ({ spec }) =>
+  spec?.paramKind ? `${spec.paramKind.apiVersion ?? ''}/${spec.paramKind.kind ?? ''}` : '<unset>',
+);
+const POLICY_BINDING = [
+  col<admission.ValidatingAdmissionPolicyBinding>('PolicyName', ({ spec }) => spec?.policyName ?? ''),
+  col<admission.ValidatingAdmissionPolicyBinding>('ParamRef', ({ spec }) =>
+    spec?.paramRef ? `${spec.paramRef.namespace || '*'}/${spec.paramRef.name || '*'}` : '<unset>',
+  ),
+  AGE,
+];
+
 export const CONFIGURATION_COLUMNS: Readonly<Record<string, readonly Column[]>> = {
   '/componentstatuses': [
     col('Status', componentState),
@@ -128,20 +139,18 @@ export const CONFIGURATION_COLUMNS: Readonly<Record<string, readonly Column[]>> 
   ],
   'admissionregistration.k8s.io/mutatingwebhookconfigurations': WEBHOOKS,
   'admissionregistration.k8s.io/validatingwebhookconfigurations': WEBHOOKS,
+  'admissionregistration.k8s.io/mutatingadmissionpolicies': [
+    col<admission.MutatingAdmissionPolicy>('Mutations', ({ spec }) => spec?.mutations?.length ?? 0, int),
+    PARAM_KIND,
+    AGE,
+  ],
+  'admissionregistration.k8s.io/mutatingadmissionpolicybindings': POLICY_BINDING,
   'admissionregistration.k8s.io/validatingadmissionpolicies': [
     col<admission.ValidatingAdmissionPolicy>('Validations', ({ spec }) => spec?.validations?.length ?? 0, int),
-    col<admission.ValidatingAdmissionPolicy>('ParamKind', ({ spec }) =>
-      spec?.paramKind ? `${spec.paramKind.apiVersion ?? ''}/${spec.paramKind.kind ?? ''}` : '<unset>',
-    ),
+    PARAM_KIND,
     AGE,
   ],
-  'admissionregistration.k8s.io/validatingadmissionpolicybindings': [
-    col<admission.ValidatingAdmissionPolicyBinding>('PolicyName', ({ spec }) => spec?.policyName ?? ''),
-    col<admission.ValidatingAdmissionPolicyBinding>('ParamRef', ({ spec }) =>
-      spec?.paramRef ? `${spec.paramRef.namespace || '*'}/${spec.paramRef.name || '*'}` : '<unset>',
-    ),
-    AGE,
-  ],
+  'admissionregistration.k8s.io/validatingadmissionpolicybindings': POLICY_BINDING,
   'apiregistration.k8s.io/apiservices': [
     col<apiregistration.APIService>('Service', ({ spec }) =>
       spec?.service ? `${spec.service.namespace ?? ''}/${spec.service.name ?? ''}` : 'Local',
@@ -212,6 +221,24 @@ export const CONFIGURATION_COLUMNS: Readonly<Record<string, readonly Column[]>> 
     col<scheduling.PriorityClass>('Global-Default', ({ globalDefault }) => globalDefault === true, bool),
     AGE,
     col<scheduling.PriorityClass>('PreemptionPolicy', ({ preemptionPolicy }) => preemptionPolicy ?? ''),
+  ],
+  'networking.k8s.io/servicecidrs': [
+    col<networking.ServiceCIDR>('CIDRs', ({ spec }) => (spec?.cidrs ?? []).join()),
+    AGE,
+  ],
+  'networking.k8s.io/ipaddresses': [
+    col<networking.IPAddress>(
+      'ParentRef',
+      ({
+        spec: {
+          parentRef: { group, resource, namespace, name },
+        },
+      }) => [group ? `${resource}.${group}` : resource, namespace, name].filter(Boolean).join('/'),
+    ),
+  ],
+  'storage.k8s.io/volumeattributesclasses': [
+    col<storage.VolumeAttributesClass>('DriverName', ({ driverName }) => driverName),
+    AGE,
   ],
   'storage.k8s.io/csidrivers': [
     col<storage.CSIDriver>('AttachRequired', ({ spec }) => spec.attachRequired ?? true, bool),

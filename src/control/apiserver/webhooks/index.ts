@@ -9,11 +9,15 @@ import type { KindRegistry } from '../../../api/schema/registry.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { AdmissionAttributes, AdmissionChain, AdmissionPlugin } from '../../../security/admission/admission.js';
 import { expressionValidation } from '../../../security/admission/policy/expression-validation.js';
+import { newerValues } from '../../../security/admission/newer-values.js';
+import { mutatingAdmissionPolicy } from '../../../security/admission/policy/mutating-admission-policy.js';
+import type { PolicyDeps } from '../../../security/admission/policy/subject.js';
 import { validatingAdmissionPolicy } from '../../../security/admission/policy/validating-admission-policy.js';
 import type { Authorizer, Subject } from '../../../security/authz/authorizer.js';
 import type { ObservedResource } from '../../../store/resource-observer.js';
 import type { ObjectReader } from '../../../store/object-store.js';
 import { WebhookConfigurations } from './configurations.js';
+import { mutatedObjects } from './mutated-objects.js';
 import { createRehearsal } from './rehearsal.js';
 import { WebhookClient } from './webhook-client.js';
 import { equivalentsIn, inVersion, sentKind, subresourceView } from '../equivalents.js';
@@ -48,7 +52,7 @@ export function createWebhooks(deps: WebhookDeps): Webhooks {
   const { store, registry, authorizer } = deps;
   const configurations = new WebhookConfigurations();
   const client = new WebhookClient({ ...deps, objects: store });
-  const policies = createPolicies(registry, () => authorizer);
+  const policies = validatingAdmissionPolicy(policyDeps(registry, () => authorizer));
   const stage = new WebhookStage({
     ...deps,
     client,
@@ -99,20 +103,21 @@ function judgeUnwritten(
 /** The plugins that evaluate expressions: policies, and the check that expressions compile. */
 export const createPolicyPlugins = (registry: KindRegistry, authorizer: () => Authorizer): AdmissionPlugin[] => [
   expressionValidation,
-  createPolicies(registry, authorizer),
+  newerValues(registry.features),
+  mutatingAdmissionPolicy({ ...policyDeps(registry, authorizer), ...mutatedObjects(registry) }),
+  validatingAdmissionPolicy(policyDeps(registry, authorizer)),
 ];
 
-const createPolicies = (registry: KindRegistry, authorizer: () => Authorizer): AdmissionPlugin =>
-  validatingAdmissionPolicy({
-    kinds: {
-      equivalents: equivalentsIn(registry),
-      sent: (of) => sentKind(registry, of),
-      view: (of, object) => subresourceView(registry, of, object),
-      resourceOf: (apiVersion, kind) =>
-        registry.all().find((info) => info.kind === kind && apiVersionOf(info) === apiVersion),
-    },
-    authorize: (user, check) => decide(authorizer(), user, check),
-  });
+const policyDeps = (registry: KindRegistry, authorizer: () => Authorizer): PolicyDeps => ({
+  kinds: {
+    equivalents: equivalentsIn(registry),
+    sent: (of) => sentKind(registry, of),
+    view: (of, object) => subresourceView(registry, of, object),
+    resourceOf: (apiVersion, kind) =>
+      registry.all().find((info) => info.kind === kind && apiVersionOf(info) === apiVersion),
+  },
+  authorize: (user, check) => decide(authorizer(), user, check),
+});
 
 /** Asks an authorizer what an expression asks. */
 export function decide(

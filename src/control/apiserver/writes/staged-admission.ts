@@ -61,7 +61,7 @@ export class StagedAdmission extends AdmissionChain {
   override admit(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {
     const { admitted } = this;
     if (admitted && (admitted.judged || admitted.object)) checkBase(admitted, attributes);
-    this.chain.admit(attributes, lookups);
+    this.chain.admit(admitted?.object ? { ...attributes, isReinvocation: true } : attributes, lookups);
     this.onAdmitted?.(attributes);
   }
 

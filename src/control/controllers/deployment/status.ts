@@ -52,6 +52,7 @@ export function countStatus(
   const sum = (value: (replicaSet: ReplicaSet) => number) => all.reduce((total, rs) => total + value(rs), 0);
   const availableReplicas = sum(availableOf);
   const enough = availableReplicas >= wished(deployment) - limitsOf(deployment).maxUnavailable;
+  const counted = all.some(({ status }) => status?.terminatingReplicas !== undefined);
   const { collisionCount } = deployment.status ?? {};
   const { generation } = deployment.metadata;
   return withoutZeros({
@@ -61,6 +62,7 @@ export function countStatus(
     readyReplicas: sum(({ status }) => status?.readyReplicas ?? 0),
     availableReplicas,
     unavailableReplicas: Math.max(0, sizeOf(all) - availableReplicas),
+    ...(counted ? { terminatingReplicas: sum(({ status }) => status?.terminatingReplicas ?? 0) } : {}),
     ...(collisionCount === undefined ? {} : { collisionCount }),
     conditions: withCondition(
       conditions,
@@ -75,9 +77,11 @@ export function countStatus(
   });
 }
 
-/** Counts of 0 are absent, as `omitempty` leaves them. */
+/** Counts of 0 are absent, as `omitempty` leaves them. An absent `terminatingReplicas` means that it is not known. */
 function withoutZeros(status: DeploymentStatus): DeploymentStatus {
-  return Object.fromEntries(Object.entries(status).filter(([, value]) => value !== 0));
+  return Object.fromEntries(
+    Object.entries(status).filter(([field, value]) => value !== 0 || field === 'terminatingReplicas'),
+  );
 }
 
 export function isComplete(deployment: Deployment, status: DeploymentStatus): boolean {

@@ -1,8 +1,10 @@
 /** Keeps the EndpointSlices of every Service that has a selector. */
 import { keyOf, splitKey } from '../../../api/object.js';
-import { ENDPOINTSLICES, PODS, SERVICES } from '../../../api/resource.js';
-import type { Pod, Service } from '../../../api/types/core-v1.js';
+import { ENDPOINTSLICES, NODES, PODS, SERVICES } from '../../../api/resource.js';
+import { zoneOf } from '../../../api/topology.js';
+import type { Node, Pod, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
+import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { hasSelector, selects } from '../endpoints/service-pods.js';
@@ -10,6 +12,7 @@ import { onServicePods } from '../endpoints/wake.js';
 import { BY_NAMESPACE } from '../informer-set.js';
 import { SeenWrites } from '../seen-writes.js';
 import { executeSlices } from './execute.js';
+import { isTopologyAuto, weightOf, withTopology } from './hints.js';
 import { MANAGED_BY, planSlices, SERVICE_NAME } from './plan.js';
 import { TriggerTimes, withTriggerTime } from './trigger-times.js';
 import { CONTROLLER, familiesOf, groupsOf, sliceMetadata } from './service-groups.js';
@@ -31,12 +34,13 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
   const services = deps.informers.of<Service>(SERVICES);
   const pods = deps.informers.of<Pod>(PODS);
   const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
+  const nodes = deps.informers.of<Node>(NODES);
   const seen = new SeenWrites<EndpointSlice>(deps.clock, slices);
   const triggers = new TriggerTimes();
   const controller = new Controller(deps, {
     name: 'endpointslice',
     workers: options.workers ?? 5,
-    waitFor: [services, pods, slices],
+    waitFor: [services, pods, slices, nodes],
     reconcile,
   });
   services.addHandler({
@@ -56,6 +60,12 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     },
   });
   onServicePods(services, pods, (key) => controller.queue.add(key));
+  const nodeChanged = (node: Node | undefined, before: Node | undefined) => {
+    const moved = zoneOf(node) !== zoneOf(before);
+    if (!moved && (node && weightOf(node)) === (before && weightOf(before))) return;
+    for (const service of services.list()) if (moved || isTopologyAuto(service)) controller.queue.add(keyOf(service));
+  };
+  nodes.addHandler({ onUpsert: nodeChanged, onDelete: (node) => nodeChanged(undefined, node) });
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
     const { namespace, name } = splitKey(key);
@@ -71,14 +81,17 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     }
     if (!seen.allSeen(key)) return { requeueAfterMs: 1_000 };
     const behind = pods.byIndex(BY_NAMESPACE, namespace).filter((pod) => selects(service, pod.metadata.labels));
+    const hasNodeHints = servesFeature(deps.client, 'PreferSameTrafficDistribution');
+    const topology = { node: (one: string) => nodes.get('', one), nodes: () => nodes.list(), hasNodeHints };
     const plan = planSlices({
-      groups: groupsOf(service, behind),
+      groups: groupsOf(service, behind).map((group) => withTopology(service, group, topology)),
       existing,
       metadata: sliceMetadata(service),
       maxEndpoints: options.maxEndpoints ?? 100,
       placeholders: familiesOf(service),
     });
     await executeSlices(deps.client, key, withTriggerTime(plan, triggers.of(key, service, behind)), seen);
+    if (!hasNodeHints && service.spec?.trafficDistribution === 'PreferSameNode') return { requeueAfterMs: 60_000 };
   }
   return controller;
 }

@@ -271,7 +271,8 @@ class JobReconciler {
     const at = before.find(({ type }) => type === 'Suspended')?.status;
     if (at === conditions.find(({ type }) => type === 'Suspended')?.status) return status;
     this.event(job, 'Normal', suspended ? 'Suspended' : 'Resumed', message);
-    return { ...status, conditions, ...(suspended ? {} : { startTime: rfc3339(nowMs) }) };
+    const { startTime: _before, ...rest } = status;
+    return { ...rest, conditions, ...(suspended ? {} : { startTime: rfc3339(nowMs) }) };
   }
 
   /** The status, then the finalizers, then what their going makes of the status. */

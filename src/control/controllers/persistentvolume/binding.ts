@@ -55,7 +55,10 @@ export async function bindClaim(
   // Once bound, only a finished expansion changes the capacity.
   const granted = bound.status?.phase === 'Bound' && !grantedOf(bound).isZero;
   const capacity = granted || storage === undefined ? (bound.status?.capacity ?? {}) : { storage };
-  const status = { ...bound.status, phase: 'Bound' as const, accessModes, capacity };
+  // From then on the driver's resizer says which class the volume has.
+  const attributes = bound.status?.phase === 'Bound' ? undefined : volume.spec?.volumeAttributesClassName;
+  const current = attributes === undefined ? {} : { currentVolumeAttributesClassName: attributes };
+  const status = { ...bound.status, phase: 'Bound' as const, accessModes, capacity, ...current };
   if (isDeepStrictEqual(status, bound.status)) return bound;
   return client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...bound, status });
 }

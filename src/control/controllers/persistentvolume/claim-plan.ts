@@ -13,6 +13,7 @@
  * | has a class | `provision`, by whoever that names |
  */
 import { namesStorageClass, storageClassOf } from '../../../api/quota/usage.js';
+import { NO_ATTRIBUTES_TEXT } from '../../../api/storage/attributes-classes.js';
 import {
   annotationOf,
   ANNOTATION,
@@ -96,6 +97,9 @@ function planNamed(claim: PersistentVolumeClaim, named: string, view: ClaimView)
 export function mismatchOf(volume: PersistentVolume, claim: PersistentVolumeClaim): string | undefined {
   if (capacityOf(volume).compare(requestOf(claim)) < 0) return 'requested PV is too small';
   if (classOfVolume(volume) !== storageClassOf(claim)) return 'storageClassName does not match';
+  if ((volume.spec?.volumeAttributesClassName ?? '') !== (claim.spec?.volumeAttributesClassName ?? '')) {
+    return 'volumeAttributesClassName does not match';
+  }
   if ((volume.spec?.volumeMode ?? 'Filesystem') !== (claim.spec?.volumeMode ?? 'Filesystem')) {
     return 'incompatible volumeMode';
   }
@@ -120,6 +124,9 @@ function planUnbound(claim: PersistentVolumeClaim, view: ClaimView): ClaimStep {
   if (!storageClass) {
     const text = `storageclass.storage.k8s.io "${className}" not found`;
     return { type: 'wait', said: warning('ProvisioningFailed', text) };
+  }
+  if (storageClass.provisioner === SKEIN_DRIVER && claim.spec?.volumeAttributesClassName) {
+    return { type: 'wait', said: warning('ProvisioningFailed', NO_ATTRIBUTES_TEXT) };
   }
   const selected = annotationOf(claim, ANNOTATION.selectedNode);
   if (delayed && selected === undefined) return waitForConsumer(view.consumer());

@@ -132,7 +132,14 @@ export class Adjustment {
       const all = claimants.toSorted().join(' ');
       return this.unfit('AmbiguousSelector', `pods by selector ${selector} are controlled by multiple HPAs: [${all}]`);
     }
-    return { namespace: this.namespace, selector, pods, wanted: scale.spec?.replicas ?? 0, present };
+    return {
+      namespace: this.namespace,
+      selector,
+      pods,
+      wanted: scale.spec?.replicas ?? 0,
+      present,
+      behavior: this.spec.behavior,
+    };
   }
 
   private unfit(reason: string, message: string): undefined {

@@ -5,6 +5,7 @@ import type {
   CrossVersionObjectReference,
   ExternalMetricSource,
   MetricIdentifier,
+  HorizontalPodAutoscalerBehavior,
   MetricSpec,
   MetricStatus,
   MetricTarget,
@@ -23,11 +24,12 @@ import {
   replicasByPods,
   replicasByShare,
   replicasByTotal,
+  type Tolerance,
   utilization,
 } from './replica-count.js';
 
 export interface CountingOptions extends ReadinessOptions {
-  /** By which part the use may differ from its target without any change. */
+  /** By which part the use may differ from its target without any change, unless the autoscaler says otherwise. */
   readonly tolerance: number;
 }
 
@@ -41,6 +43,7 @@ export interface Workload {
   readonly wanted: number;
   /** How many there are. */
   readonly present: number;
+  readonly behavior?: DeepReadonly<HorizontalPodAutoscalerBehavior> | undefined;
 }
 
 export interface Proposal {
@@ -70,6 +73,12 @@ export interface ProposalDeps {
   /** `deployments.apps`; throws for an unknown kind. */
   readonly resourceOf: (reference: DeepReadonly<CrossVersionObjectReference>) => string;
   readonly options: CountingOptions;
+}
+
+function toleranceOf(behavior: Workload['behavior'], { tolerance }: CountingOptions): Tolerance {
+  const part = (given: string | number | undefined) =>
+    given === undefined ? tolerance : Number(parseQuantity(given).nano) / 1e9;
+  return { up: part(behavior?.scaleUp?.tolerance), down: part(behavior?.scaleDown?.tolerance) };
 }
 
 type Spec = DeepReadonly<MetricSpec>;
@@ -155,7 +164,7 @@ export class Proposals {
     resource: string,
     target: DeepReadonly<MetricTarget>,
     container: string,
-    { namespace, selector, pods, wanted }: Workload,
+    { namespace, selector, pods, wanted, behavior }: Workload,
   ): Promise<{ readonly replicas: number; readonly current: MetricValueStatus }> {
     const { reader, options, nowMs } = this.deps;
     let metrics;
@@ -172,7 +181,13 @@ export class Proposals {
     const shown = (value: number) =>
       Quantity.ofMilli(value, resource === 'memory' ? 'BinarySI' : 'DecimalSI').toString();
     if (target.averageValue !== undefined) {
-      const replicas = replicasByPods(wanted, values, groups, byValue(milli(target.averageValue)), options.tolerance);
+      const replicas = replicasByPods(
+        wanted,
+        values,
+        groups,
+        byValue(milli(target.averageValue)),
+        toleranceOf(behavior, options),
+      );
       return { replicas, current: { averageValue: shown(average(values)) } };
     }
     const requests = requestsOf(pods, container, resource);
@@ -180,14 +195,14 @@ export class Proposals {
     const measure = byUtilization(target.averageUtilization ?? 0, requests);
     const known = new Map([...values].filter(([pod]) => requests.has(pod)));
     return {
-      replicas: replicasByPods(wanted, values, groups, measure, options.tolerance),
+      replicas: replicasByPods(wanted, values, groups, measure, toleranceOf(behavior, options)),
       current: { averageUtilization: used, averageValue: shown(average(known)) },
     };
   }
 
   private async ofPods({ metric, target }: DeepReadonly<PodsMetricSource>, workload: Workload): Promise<Proposal> {
     const { reader, options, nowMs } = this.deps;
-    const { namespace, selector, pods, wanted } = workload;
+    const { namespace, selector, pods, wanted, behavior } = workload;
     return named(
       'FailedGetPodsMetric',
       async () => {
@@ -197,7 +212,7 @@ export class Proposals {
         const values = countedValues(metrics, groups);
         const measure = byValue(milli(target.averageValue ?? 0));
         return {
-          replicas: replicasByPods(wanted, values, groups, measure, options.tolerance),
+          replicas: replicasByPods(wanted, values, groups, measure, toleranceOf(behavior, options)),
           metric: `pods metric ${metric.name}`,
           status: {
             type: 'Pods',
@@ -281,9 +296,9 @@ export class Proposals {
     value: number,
     target: DeepReadonly<MetricTarget>,
     isShare: boolean,
-    { present, wanted, pods }: Workload,
+    { present, wanted, pods, behavior }: Workload,
   ): { readonly replicas: number; readonly current: MetricValueStatus } {
-    const { tolerance } = this.deps.options;
+    const tolerance = toleranceOf(behavior, this.deps.options);
     if (!isShare) {
       const replicas = replicasByTotal(wanted, value, milli(target.value ?? 0), pods, tolerance);
       return { replicas, current: { value: decimal(value) } };

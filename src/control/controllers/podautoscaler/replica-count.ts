@@ -56,14 +56,21 @@ export function countedValues(metrics: PodMetrics, { ignored, unready }: PodGrou
 }
 
 const enough = (ratio: number, pods: number) => Math.min(MAX_REPLICAS, Math.ceil(ratio * pods));
-const isNear = (ratio: number, tolerance: number) => Math.abs(1 - ratio) <= tolerance;
+
+/** By which part the use may be above and below its target without any change. */
+export interface Tolerance {
+  readonly up: number;
+  readonly down: number;
+}
+
+const isNear = (ratio: number, { up, down }: Tolerance) => Math.abs(1 - ratio) <= (ratio > 1 ? up : down);
 
 export function replicasByPods(
   current: number,
   values: Values,
   { ready, unready, missing }: PodGroups,
   measure: Measure,
-  tolerance: number,
+  tolerance: Tolerance,
 ): number {
   const ratio = measure.ratio(values);
   const awaited = ratio > 1 ? unready : new Set<string>();
@@ -84,7 +91,7 @@ export function replicasByTotal(
   value: number,
   target: number,
   pods: readonly DeepReadonly<Pod>[],
-  tolerance: number,
+  tolerance: Tolerance,
 ): number {
   const ratio = value / target;
   if (current === 0) return enough(ratio, 1);
@@ -102,7 +109,7 @@ export function replicasByShare(
   present: number,
   value: number,
   share: number,
-  tolerance: number,
+  tolerance: Tolerance,
 ): { readonly replicas: number; readonly average: number } {
   const ratio = value / (share * present);
   // Nothing to do for no pod is just right.

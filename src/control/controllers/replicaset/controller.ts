@@ -12,13 +12,14 @@ import { PODS, REPLICASETS, REPLICATION_CONTROLLERS, type ResourceRef } from '..
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { ReplicaSet, ReplicaSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
+import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import { claim, controllerRef } from '../claim.js';
 import type { SharedDeps } from '../deps.js';
 import { Expectations } from '../expectations.js';
 import { BY_CONTROLLER, BY_NAMESPACE, candidatesOf } from '../informer-set.js';
-import { isPodActive } from '../pod-state.js';
+import { isPodActive, isPodTerminating } from '../pod-state.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
 
 /** While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two writes … */
@@ -176,6 +177,11 @@ class ReplicaSetReconciler {
       if (before) failure = { reason: before.reason as ManageFailure['reason'], message: before.message ?? '' };
     }
     const { status, requeueAfterMs } = planStatus(replicaSet, pods, failure, nowMs);
+    if (this.kind === REPLICA_SET && servesFeature(this.deps.client, 'DeploymentReplicaSetTerminatingReplicas')) {
+      status.terminatingReplicas = this.pods
+        .byIndex(BY_CONTROLLER, replicaSet.metadata.uid ?? '')
+        .filter(isPodTerminating).length;
+    }
     const progressMs = this.progressWait(key, replicaSet, status);
     if (progressMs === 0 && !isDeepStrictEqual(status, replicaSet.status)) {
       try {

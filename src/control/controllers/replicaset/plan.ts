@@ -64,16 +64,19 @@ export function planStatus(
   };
 }
 
-/** Whether all that a status tells is that more of the wished pods are ready or available than before, and not yet all. */
+/** Whether all that a status tells is that more pods are ready, available or done terminating than before, and not yet all. */
 export function isMereProgress({ spec, status }: DeepReadonly<ReplicaSet>, next: ReplicaSetStatus): boolean {
-  const { readyReplicas = 0, availableReplicas = 0, ...rest } = next;
+  const { readyReplicas = 0, availableReplicas = 0, terminatingReplicas = 0, ...rest } = next;
   const {
     readyReplicas: readyBefore = 0,
     availableReplicas: availableBefore = 0,
+    terminatingReplicas: terminatingBefore = 0,
     ...before
   } = status ?? { replicas: 0 };
   if (readyReplicas < readyBefore || availableReplicas < availableBefore) return false;
-  if (readyReplicas === readyBefore && availableReplicas === availableBefore) return false;
+  if (readyReplicas === readyBefore && availableReplicas === availableBefore) {
+    return terminatingReplicas > 0 && terminatingReplicas < terminatingBefore && sameJson(rest, before);
+  }
   return availableReplicas < (spec?.replicas ?? 1) && sameJson(rest, before);
 }
 

@@ -23,13 +23,13 @@ export { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES };
 const CLAIM_FINALIZER = 'kubernetes.io/pvc-protection';
 const VOLUME_FINALIZER = 'kubernetes.io/pv-protection';
 
-const isLeaving = ({ metadata }: KubeObject) => metadata.deletionTimestamp !== undefined;
+export const isLeaving = ({ metadata }: KubeObject) => metadata.deletionTimestamp !== undefined;
 const isProtected = ({ metadata }: KubeObject, finalizer: string) => metadata.finalizers?.includes(finalizer) === true;
 
 /** Protected ones that leave and unprotected ones that stay: there is something to do. */
-const isDue = (object: KubeObject, finalizer: string) => isLeaving(object) === isProtected(object, finalizer);
+export const isDue = (object: KubeObject, finalizer: string) => isLeaving(object) === isProtected(object, finalizer);
 
-async function setProtected(
+export async function setProtected(
   { client }: SharedDeps,
   resource: ResourceRef,
   object: KubeObject,

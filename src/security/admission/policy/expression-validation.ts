@@ -6,7 +6,8 @@ import type { MatchCondition } from '../../../api/types/admissionregistration-v1
 import type { AdmissionPlugin } from '../admission.js';
 import { compilePolicy } from './policy.js';
 
-const KINDS = new Set(['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration', 'ValidatingAdmissionPolicy']);
+const POLICIES = new Set(['MutatingAdmissionPolicy', 'ValidatingAdmissionPolicy']);
+const KINDS = new Set(['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration', ...POLICIES]);
 
 interface WebhookConfiguration {
   readonly webhooks?: readonly { readonly matchConditions?: readonly MatchCondition[] }[];
@@ -43,7 +44,7 @@ export const expressionValidation: AdmissionPlugin = {
   validate({ object, oldObject, kind, group, name }) {
     if (object === undefined) return;
     const errors: FieldError[] = [];
-    if (kind === 'ValidatingAdmissionPolicy') {
+    if (POLICIES.has(kind)) {
       compilePolicy(object, ({ field, expression, message }) => errors.push(invalidValue(field, expression, message)));
     } else errors.push(...webhookErrors(object as WebhookConfiguration, oldObject as WebhookConfiguration | undefined));
     if (errors.length > 0) throw invalid({ group, kind }, name, errors);

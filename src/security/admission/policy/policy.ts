@@ -1,10 +1,13 @@
-/** ValidatingAdmissionPolicies and their bindings, compiled. Kept as long as the stored object lives. */
+/** Admission policies, validating and mutating, and their bindings, compiled. Kept as long as the stored object lives. */
 import type { Program } from '../../../api/cel/environment.js';
+import { APPLY_CONFIGURATION, JSON_PATCH_LIST } from '../../../api/cel/mutations.js';
 import { compilePolicyExpression, type LazyVariable, type PolicyVariables } from '../../../api/cel/policies.js';
 import { BOOL, NULL, STRING, DYN, type CelType } from '../../../api/cel/types.js';
 import type { KubeObject } from '../../../api/object.js';
 import { labelMatcher, type LabelMatcher } from '../../../api/selectors/label.js';
 import type {
+  MutatingAdmissionPolicy,
+  Mutation,
   NamedRuleWithOperations,
   ParamKind,
   ParamRef,
@@ -20,6 +23,11 @@ export interface CompiledValidation {
   readonly message: string;
   readonly messageProgram: Program | undefined;
   readonly reason: string;
+}
+
+export interface CompiledMutation {
+  readonly patchType: Mutation['patchType'];
+  readonly program: Program | undefined;
 }
 
 export interface CompiledMatch {
@@ -38,6 +46,9 @@ export interface CompiledPolicy {
   readonly validations: readonly CompiledValidation[];
   readonly auditAnnotations: readonly { readonly key: string; readonly program: Program | undefined }[];
   readonly variables: readonly LazyVariable[];
+  readonly mutations: readonly CompiledMutation[];
+  /** Runs again when the object changed after its turn. */
+  readonly reinvoked: boolean;
 }
 
 export interface CompiledBinding {
@@ -74,9 +85,10 @@ export function compilePolicy(
   report: (issue: ExpressionIssue) => void = () => undefined,
 ): CompiledPolicy {
   const { spec = {}, metadata } = object as ValidatingAdmissionPolicy;
-  const params = spec.paramKind !== undefined;
+  const { mutations = [], reinvocationPolicy } = (object as MutatingAdmissionPolicy).spec ?? {};
+  const base = { namespaceObject: true, params: spec.paramKind !== undefined, mutations: mutations.length > 0 };
   const types = new Map<string, CelType>();
-  let available: PolicyVariables = { namespaceObject: true, params };
+  let available: PolicyVariables = base;
   const compiled = (field: string, expression: string, results?: readonly CelType[], what = available) => {
     const result = compilePolicyExpression(expression, what, results);
     if (result.ok) return result.program;
@@ -86,7 +98,7 @@ export function compilePolicy(
   };
   const variables: LazyVariable[] = [];
   for (const [i, { name, expression }] of (spec.variables ?? []).entries()) {
-    available = { namespaceObject: true, params, variables: new Map(types) };
+    available = { ...base, variables: new Map(types) };
     const program = compiled(`spec.variables[${i}].expression`, expression);
     types.set(name, program?.type ?? DYN);
     variables.push({
@@ -99,18 +111,27 @@ export function compilePolicy(
         },
     });
   }
-  const conditions = { namespaceObject: true, params };
   for (const [i, { expression }] of (spec.matchConditions ?? []).entries()) {
-    compiled(`spec.matchConditions[${i}].expression`, expression, [BOOL], conditions);
+    compiled(`spec.matchConditions[${i}].expression`, expression, [BOOL], base);
   }
-  available = { namespaceObject: true, params, variables: types };
+  available = { ...base, variables: types };
   return {
     name: metadata.name ?? '',
     failsClosed: spec.failurePolicy !== 'Ignore',
     paramKind: spec.paramKind,
     match: compileMatch(spec.matchConstraints),
-    conditions: compileConditions(spec.matchConditions, conditions),
+    conditions: compileConditions(spec.matchConditions, base),
     variables,
+    reinvoked: reinvocationPolicy === 'IfNeeded',
+    mutations: mutations.map(({ patchType, jsonPatch, applyConfiguration }, i) => ({
+      patchType,
+      program:
+        patchType === 'JSONPatch'
+          ? compiled(`spec.mutations[${i}].jsonPatch.expression`, jsonPatch?.expression ?? '', [JSON_PATCH_LIST])
+          : compiled(`spec.mutations[${i}].applyConfiguration.expression`, applyConfiguration?.expression ?? '', [
+              APPLY_CONFIGURATION,
+            ]),
+    })),
     validations: (spec.validations ?? []).map(({ expression, message = '', messageExpression, reason = '' }, i) => {
       const at = `spec.validations[${i}]`;
       return {

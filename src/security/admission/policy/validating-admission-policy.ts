@@ -3,45 +3,23 @@
  * that were written before it. Without bindings a write pays for one look-up.
  */
 import { CostBudget } from '../../../api/cel/evaluation.js';
-import { policyValues, type PolicyInput } from '../../../api/cel/policies.js';
-import type { AuthorizerCheck, AuthorizerFunction } from '../../../api/cel/library/authorizer.js';
-import { ApiError, forbidden, type StatusReason } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
-import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin, Requester } from '../admission.js';
-import { evaluateConditions } from './match-conditions.js';
-import {
-  isExempt,
-  matchingVersion,
-  namespaceMatches,
-  objectMatches,
-  ruleMatches,
-  type MatchedRequest,
-  type ResourceVersion,
-} from './matching.js';
-import { bindingOf, policyOf, type CompiledBinding, type CompiledMatch, type CompiledPolicy } from './policy.js';
+import { policyValues } from '../../../api/cel/policies.js';
 import type { Value } from '../../../api/cel/values.js';
-
-const GROUP = 'admissionregistration.k8s.io';
-
-type SubresourceVersion = ResourceVersion & { readonly subresource: string };
-
-export interface PolicyDeps {
-  /** Other versions under which the same objects are served, and the resource that a kind names. */
-  readonly kinds: {
-    equivalents(of: ResourceVersion): readonly ResourceVersion[];
-    /** The kind that requests about a resource or subresource send; undefined for one that is not served. */
-    sent(
-      of: SubresourceVersion,
-    ): { readonly group: string; readonly version: string; readonly kind: string } | undefined;
-    /** The object as the subresource shows it. */
-    view(of: SubresourceVersion, object: KubeObject): KubeObject;
-    resourceOf(apiVersion: string, kind: string): (ResourceVersion & { readonly namespaced: boolean }) | undefined;
-  };
-  readonly authorize: (
-    user: Requester,
-    check: AuthorizerCheck,
-  ) => { readonly allowed: boolean; readonly reason: string };
-}
+import type { KubeObject } from '../../../api/object.js';
+import type { AdmissionPlugin } from '../admission.js';
+import { evaluateConditions } from './match-conditions.js';
+import { isExempt, type ResourceVersion } from './matching.js';
+import { bindingOf, policyOf, type CompiledBinding, type CompiledPolicy } from './policy.js';
+import {
+  denial,
+  GROUP,
+  inputOf,
+  matchedVersion,
+  paramsOf,
+  subjectOf,
+  type PolicyDeps,
+  type Subject,
+} from './subject.js';
 
 /** One validation that did not hold, or could not be decided. */
 interface Finding {
@@ -51,15 +29,6 @@ interface Finding {
   readonly index: number;
 }
 
-interface Subject extends MatchedRequest {
-  /** As the request's own version and subresource show them. */
-  readonly object: KubeObject | undefined;
-  readonly oldObject: KubeObject | undefined;
-  readonly attributes: AdmissionAttributes;
-  readonly lookups: AdmissionLookups;
-  readonly deps: PolicyDeps;
-}
-
 export function validatingAdmissionPolicy(deps: PolicyDeps): AdmissionPlugin {
   return {
     name: 'ValidatingAdmissionPolicy',
@@ -67,9 +36,7 @@ export function validatingAdmissionPolicy(deps: PolicyDeps): AdmissionPlugin {
     validate(attributes, lookups) {
       const bindings = lookups.list(GROUP, 'validatingadmissionpolicybindings');
       if (bindings.length === 0) return;
-      const shown = (object: KubeObject | undefined) => object && deps.kinds.view(attributes, object);
-      const [object, oldObject] = [shown(attributes.object), shown(attributes.oldObject)];
-      judge({ ...attributes, object, oldObject, attributes, lookups, deps }, bindings.map(bindingOf));
+      judge(subjectOf(attributes, lookups, deps), bindings.map(bindingOf));
     },
   };
 }
@@ -82,9 +49,8 @@ function judge(subject: Subject, bindings: readonly CompiledBinding[]): void {
     const object = subject.lookups.get(GROUP, 'validatingadmissionpolicies', '', binding.policyName);
     if (object === undefined) continue;
     const policy = policyOf(object);
-    const as = matches(subject, policy.match, true);
-    if (as === undefined || (binding.match !== undefined && matches(subject, binding.match, false) === undefined))
-      continue;
+    const as = matchedVersion(subject, policy, binding);
+    if (as === undefined) continue;
     for (const finding of evaluate(subject, policy, binding, as, budget)) {
       const named = { policy: policy.name, binding: binding.name, finding };
       if (binding.actions.includes('Deny') || binding.actions.length === 0) denials.push(named);
@@ -98,7 +64,10 @@ function judge(subject: Subject, bindings: readonly CompiledBinding[]): void {
   }
   if (failures.length > 0) subject.attributes.effects.annotate(FAILURE_ANNOTATION, JSON.stringify(failures));
   const [first] = denials;
-  if (first) throw refusal(subject, first.policy, first.binding, first.finding);
+  if (first === undefined) return;
+  const { policy, binding, finding } = first;
+  const text = `ValidatingAdmissionPolicy '${policy}' with binding '${binding}' denied request: ${finding.message}`;
+  throw denial(subject.attributes, text, finding.reason);
 }
 
 const FAILURE_ANNOTATION = 'validation.policy.admission.k8s.io/validation_failure';
@@ -110,35 +79,6 @@ const auditedFailure = (policy: CompiledPolicy, binding: CompiledBinding, { mess
   expressionIndex: index,
   validationActions: binding.actions,
 });
-
-const CODES: Readonly<Record<string, number>> = { Unauthorized: 401, Forbidden: 403, RequestEntityTooLarge: 413 };
-
-function refusal({ attributes }: Subject, policy: string, binding: string, { message, reason }: Finding): ApiError {
-  const text = `ValidatingAdmissionPolicy '${policy}' with binding '${binding}' denied request: ${message}`;
-  const { group, resource, name } = attributes;
-  const base = forbidden({ group, resource }, name, text);
-  const given = reason === '' ? 'Invalid' : reason;
-  return new ApiError(CODES[given] ?? 422, given as StatusReason, base.message, {
-    ...base.details,
-    causes: [{ message: text }],
-  });
-}
-
-/** The version under which the match resources name the request; undefined when they do not. */
-function matches(subject: Subject, match: CompiledMatch | undefined, needsRules: boolean): ResourceVersion | undefined {
-  const { group, version, resource } = subject;
-  if (match === undefined) return undefined;
-  const { object, oldObject, lookups, deps } = subject;
-  if (match.excluded.some((rule) => ruleMatches(rule, subject, { group, version, resource }))) return undefined;
-  const as =
-    match.rules.length === 0 && !needsRules
-      ? { group, version, resource }
-      : matchingVersion(match.rules, subject, match.exact, () => deps.kinds.equivalents({ group, version, resource }));
-  if (as === undefined) return undefined;
-  const namespaceOf = (name: string) => lookups.get('', 'namespaces', '', name);
-  if (!namespaceMatches(match.selectors.namespaces, subject, object ?? oldObject, namespaceOf)) return undefined;
-  return objectMatches(match.selectors.objects, object, oldObject) ? as : undefined;
-}
 
 function evaluate(
   subject: Subject,
@@ -152,35 +92,6 @@ function evaluate(
     return policy.failsClosed ? [{ message: `failed to configure binding: ${params}`, reason: '', index: 0 }] : [];
   }
   return params.flatMap((param) => evaluateWith(subject, policy, as, param, budget));
-}
-
-/** The parameter objects to evaluate with (one `undefined` for a policy without), or why there are none. */
-function paramsOf(
-  { deps, lookups, namespace }: Subject,
-  { paramKind }: CompiledPolicy,
-  { paramRef, paramSelector }: CompiledBinding,
-): readonly (KubeObject | undefined)[] | string {
-  if (paramKind === undefined || paramRef === undefined) return [undefined];
-  const { apiVersion = '', kind = '' } = paramKind;
-  const resource = deps.kinds.resourceOf(apiVersion, kind);
-  if (resource === undefined) return `failed to find resource referenced by paramKind: '${apiVersion}, Kind=${kind}'`;
-  let place = '';
-  if (resource.namespaced) {
-    place = paramRef.namespace ?? namespace;
-    if (place === '')
-      return "can't use namespaced paramRef to match cluster-scoped resources that do not specify namespace";
-  } else if (paramRef.namespace) return 'paramRef.namespace must not be provided for a cluster-scoped `paramKind`';
-  const found: KubeObject[] = [];
-  if (paramRef.name) {
-    const object = lookups.get(resource.group, resource.resource, place, paramRef.name);
-    if (object !== undefined) found.push(object);
-  } else if (paramSelector !== undefined) {
-    const all = lookups.list(resource.group, resource.resource, resource.namespaced ? place : undefined);
-    found.push(...all.filter(({ metadata }) => paramSelector.matches(metadata.labels)));
-  } else return 'one of name or selector must be provided';
-  if (found.length > 0) return found.map((object) => ({ ...object, apiVersion, kind }));
-  if (paramRef.parameterNotFoundAction === 'Allow') return [];
-  return 'no params found for policy binding with `Deny` parameterNotFoundAction';
 }
 
 function evaluateWith(
@@ -237,40 +148,3 @@ function messageOf(
   }
   return message === '' ? `failed expression: ${expression.trim()}` : message;
 }
-
-function inputOf(subject: Subject, as: ResourceVersion, params: KubeObject | undefined): PolicyInput {
-  const { attributes, lookups, deps } = subject;
-  const { group, version, resource, subresource, namespace, name, operation, user, dryRun } = attributes;
-  const of = { group, version, resource };
-  const kindOf = (by: ResourceVersion) => {
-    const sent = deps.kinds.sent({ ...by, subresource }) ?? { ...by, kind: attributes.kind };
-    return { group: sent.group, version: sent.version, kind: sent.kind };
-  };
-  const inVersion = (object: KubeObject | undefined) => object && lookups.inVersion(object, of, as);
-  const request = {
-    kind: kindOf(as),
-    resource: { group: as.group, version: as.version, resource: as.resource },
-    requestKind: kindOf(of),
-    requestResource: { group, version, resource },
-    subResource: subresource,
-    requestSubResource: subresource,
-    name,
-    namespace,
-    operation,
-    userInfo: { username: user.name, uid: user.uid ?? '', groups: user.groups, extra: user.extra ?? {} },
-    dryRun,
-    options: {},
-  };
-  const authorizer: AuthorizerFunction = (check) => deps.authorize(user, check);
-  return {
-    object: inVersion(subject.object),
-    oldObject: inVersion(subject.oldObject),
-    request,
-    ...(namespace === '' ? {} : { namespaceObject: withUid(lookups.get('', 'namespaces', '', namespace)) }),
-    params,
-    authorizer,
-  };
-}
-
-const withUid = (namespace: KubeObject | undefined) =>
-  namespace && { ...namespace, metadata: { ...namespace.metadata, UID: namespace.metadata.uid } };

@@ -11,7 +11,11 @@ import {
 import { attributes, lookups } from './attributes.js';
 
 /** A cluster's Services, written through the allocation alone. */
-function cluster(options = DEFAULT_SERVICE_ALLOCATION, configmaps: readonly KubeObject[] = []) {
+function cluster(
+  options = DEFAULT_SERVICE_ALLOCATION,
+  configmaps: readonly KubeObject[] = [],
+  servicecidrs: readonly KubeObject[] = [],
+) {
   const allocation = new ServiceAllocation({ random: seededRandom(3) }, options);
   const services: Service[] = [];
   return {
@@ -25,7 +29,7 @@ function cluster(options = DEFAULT_SERVICE_ALLOCATION, configmaps: readonly Kube
       const at = services.findIndex(({ metadata }) => metadata.name === name);
       const oldObject = services[at];
       const asked = attributes('services', object, oldObject ? { operation: 'UPDATE', oldObject } : {});
-      allocation.admit(asked, lookups({ services, configmaps }));
+      allocation.admit(asked, lookups({ services, configmaps, servicecidrs }));
       if (at >= 0) services.splice(at, 1);
       services.push(object);
       allocation.committed(asked, object);
@@ -55,6 +59,26 @@ describe('the allocation of addresses and ports of Services', () => {
     const { clusterIP, clusterIPs, ipFamilies, ipFamilyPolicy } = cluster().put('a', { ports: [port()] });
     assert.match(clusterIP ?? '', /^10\.96\.\d+\.\d+$/);
     assert.deepEqual([clusterIPs, ipFamilies, ipFamilyPolicy], [[clusterIP], ['IPv4'], 'SingleStack']);
+  });
+
+  it('goes on in added ranges when its own is full', () => {
+    const range = (name: string, cidr: string, metadata = {}) => ({
+      metadata: { name, ...metadata },
+      spec: { cidrs: [cidr] },
+    });
+    const ranges = [
+      range('deleted', '10.199.0.0/24', { deletionTimestamp: '2026-01-01T00:00:00Z' }),
+      range('empty', '10.198.0.1/32'),
+      range('more', '10.200.0.0/30'),
+      range('other-family', 'fd00::/112'),
+    ];
+    const services = cluster({ ...DEFAULT_SERVICE_ALLOCATION, serviceCidr: '10.96.0.0/30' }, [], ranges);
+    const [own, ...added] = ['a', 'b', 'c'].map((name) => services.put(name, { ports: [port()] }).clusterIP);
+    assert.deepEqual([own, new Set(added)], ['10.96.0.2', new Set(['10.200.0.1', '10.200.0.2'])]);
+    assert.match(
+      refusal(() => services.put('d', { ports: [port()] })),
+      /range is full/,
+    );
   });
 
   it('keeps a headless Service headless, and one without selector open to both families', () => {

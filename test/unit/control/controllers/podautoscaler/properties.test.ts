@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/control/controllers/podautoscaler/replica-count.js';
 import { ScalingHistory } from '../../../../../src/control/controllers/podautoscaler/scaling-history.js';
 
-const TOLERANCE = 0.1;
+const TOLERANCE = { up: 0.1, down: 0.1 };
 const SYNC_MS = 15_000;
 
 const policy = fc.record({

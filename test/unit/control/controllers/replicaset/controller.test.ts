@@ -41,6 +41,7 @@ describe('ReplicaSet controller', () => {
       replicas: 3,
       fullyLabeledReplicas: 3,
       readyReplicas: 3,
+      terminatingReplicas: 0,
       availableReplicas: 3,
       observedGeneration: 1,
     });

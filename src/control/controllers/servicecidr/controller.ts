@@ -1,0 +1,161 @@
+/**
+ * Publishes the cluster's own Service ranges as the ServiceCIDR `kubernetes`, says of every range whether it is ready, and keeps a deleted
+ * one until no Service depends on it.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { inNetwork, isSubnet, parseNetwork, requireNetwork, type IpNetwork } from '../../../base/ip-address.js';
+import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../../api/cluster-ipv6.js';
+import { withCondition } from '../../../api/conditions.js';
+import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
+import { CONFIGMAPS, SERVICECIDRS, SERVICES } from '../../../api/resource.js';
+import { isAllocatable, networksOf } from '../../../api/service-cidrs.js';
+import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
+import type { ServiceCIDR } from '../../../api/types/networking-v1.js';
+import { servesFeature } from '../../../client/client.js';
+import { Controller, type ReconcileResult } from '../../../client/controller.js';
+import type { SharedDeps } from '../deps.js';
+import { clusterIpsOf, FEATURE_POLL_MS } from './addresses.js';
+
+export interface ServiceCidrOptions {
+  readonly serviceCidr: string;
+  /** Of pods. */
+  readonly clusterCidr: string;
+}
+
+const DEFAULT_NAME = 'kubernetes';
+const FINALIZER = 'networking.k8s.io/service-cidr-finalizer';
+/** Deletions of Services within so long are looked at together. */
+const RELEASE_MS = 1_000;
+/** No name of an object: asks which Services have lost their range. */
+const ORPHANS = '/orphans';
+/** Loopback, link-local, multicast and the like: nodes do not forward them. */
+const SPECIAL = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/4', '::/127', 'fe80::/10', 'ff00::/8'].map(
+  requireNetwork,
+);
+
+const READY = { type: 'Ready', status: 'True', reason: 'Ready', message: 'Kubernetes Service CIDR is ready' };
+const TERMINATING = {
+  type: 'Ready',
+  status: 'False',
+  reason: 'Terminating',
+  message: 'Services still have addresses of this range: delete them, or add a ServiceCIDR that covers them',
+};
+
+export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOptions): Controller {
+  const { client } = deps;
+  const ranges = deps.informers.of<ServiceCIDR>(SERVICECIDRS);
+  const services = deps.informers.of<Service>(SERVICES);
+  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const controller = new Controller(deps, { name: 'servicecidr', waitFor: [ranges, services, maps], reconcile });
+  const ipv6 = () => clusterIpv6(maps.get(IPV6_NAMESPACE, IPV6_NAME));
+  const ownNetworks = () => [options.serviceCidr, ipv6()?.services].flatMap((cidr) => parseNetwork(cidr) ?? []);
+
+  const wakeTerminating = () => {
+    for (const { metadata } of ranges.list()) {
+      if (metadata.deletionTimestamp) controller.queue.addAfter(metadata.name ?? '', RELEASE_MS);
+    }
+  };
+  controller.queue.add(DEFAULT_NAME);
+  controller.queue.add(ORPHANS);
+  ranges.addHandler({
+    onUpsert: ({ metadata }) => {
+      controller.queue.add(metadata.name ?? '');
+      wakeTerminating();
+    },
+    onDelete: ({ metadata }) => {
+      controller.queue.add(metadata.name ?? '');
+      controller.queue.addAfter(ORPHANS, RELEASE_MS);
+    },
+  });
+  services.addHandler({
+    onUpsert: (service, before) => {
+      if (before && !isDeepStrictEqual(before.spec?.clusterIPs, service.spec?.clusterIPs)) wakeTerminating();
+    },
+    onDelete: wakeTerminating,
+  });
+  maps.addHandler({
+    onUpsert: ({ metadata }) => {
+      if (metadata.name === IPV6_NAME && metadata.namespace === IPV6_NAMESPACE) controller.queue.add(DEFAULT_NAME);
+    },
+  });
+
+  async function reconcile(name: string): Promise<ReconcileResult | void> {
+    if (!servesFeature(client, 'MultiCIDRServiceAllocator')) return { requeueAfterMs: FEATURE_POLL_MS };
+    if (name === ORPHANS) return reportOrphans();
+    const range = ranges.get('', name);
+    try {
+      if (range?.metadata.deletionTimestamp) await release(range);
+      else if (range) await keep(range);
+      else if (name === DEFAULT_NAME) {
+        await client.create<ServiceCIDR>(SERVICECIDRS, {
+          metadata: { name, finalizers: [FINALIZER] },
+          spec: { cidrs: ownNetworks() },
+        });
+      }
+    } catch (error) {
+      if (!isNotFound(error) && !isAlreadyExists(error)) throw error;
+    }
+  }
+
+  async function keep(range: ServiceCIDR): Promise<void> {
+    const { name, finalizers = [] } = range.metadata;
+    const [present, own] = [range.spec?.cidrs ?? [], ownNetworks()];
+    // The cluster may get IPv6 later.
+    const cidrs = name === DEFAULT_NAME && present.length === 1 && present[0] === own[0] ? own : present;
+    let stored = range;
+    if (!finalizers.includes(FINALIZER) || cidrs.length > present.length) {
+      const metadata = { ...range.metadata, finalizers: [...new Set([...finalizers, FINALIZER])] };
+      stored = await client.update<ServiceCIDR>(SERVICECIDRS, { ...range, metadata, spec: { cidrs } });
+    }
+    const taken = overlapOf(stored);
+    const message = `It overlaps ${taken}, which belongs to pods or cannot be routed`;
+    await setReady(stored, taken ? { type: 'Ready', status: 'False', reason: 'Overlapping', message } : READY);
+  }
+
+  function overlapOf(range: ServiceCIDR): IpNetwork | undefined {
+    const added = networksOf(range).filter((network) => !ownNetworks().some((own) => isSubnet(network, own)));
+    const pods = [options.clusterCidr, ipv6()?.prefix].flatMap((cidr) => parseNetwork(cidr) ?? []);
+    return [...pods, ...SPECIAL].find((taken) =>
+      added.some((network) => isSubnet(network, taken) || isSubnet(taken, network)),
+    );
+  }
+
+  /** No write after the deletion allocates from it, so a consistent list has every Service that did. */
+  async function release(range: ServiceCIDR): Promise<void> {
+    const { finalizers = [] } = range.metadata;
+    if (!finalizers.includes(FINALIZER)) return;
+    const [own, others] = [
+      networksOf(range),
+      [...ownNetworks(), ...ranges.list().filter(isAllocatable).flatMap(networksOf)],
+    ];
+    const dependsOnIt = (service: Service) =>
+      clusterIpsOf(service).some(
+        (ip) => own.some((one) => inNetwork(ip, one)) && !others.some((one) => inNetwork(ip, one)),
+      );
+    if (services.list().some(dependsOnIt) || (await client.list<Service>(SERVICES)).items.some(dependsOnIt)) {
+      return setReady(range, TERMINATING);
+    }
+    const metadata = { ...range.metadata, finalizers: finalizers.filter((finalizer) => finalizer !== FINALIZER) };
+    await client.update<ServiceCIDR>(SERVICECIDRS, { ...range, metadata });
+  }
+
+  async function setReady(range: ServiceCIDR, condition: typeof READY): Promise<void> {
+    const conditions = withCondition(range.status?.conditions, condition, deps.clock.nowMs());
+    if (isDeepStrictEqual(conditions, range.status?.conditions)) return;
+    await client.updateStatus<ServiceCIDR>(SERVICECIDRS, { ...range, status: { conditions } });
+  }
+
+  /** One side of a network partition can delete a range that the other allocates from. Such a Service keeps working. */
+  function reportOrphans(): void {
+    const networks = [...ownNetworks(), ...ranges.list().flatMap(networksOf)];
+    for (const service of services.list()) {
+      const ip = clusterIpsOf(service).find((one) => !networks.some((network) => inNetwork(one, network)));
+      if (ip === undefined) continue;
+      const text = `Cluster IP ${ip} is in no ServiceCIDR; add one that covers it, or recreate the Service`;
+      deps
+        .events('ipallocator-repair-controller')
+        .event({ ...service, apiVersion: 'v1', kind: 'Service' }, 'Warning', 'ClusterIPOutOfRange', text);
+    }
+  }
+  return controller;
+}
