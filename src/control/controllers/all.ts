@@ -176,8 +176,6 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     policyWarningsController(deps),
     ...(options.kubeletNodes ? [kubeletNodesController(deps, options.kubeletNodes)] : []),
     ...(options.networks ? [serviceCidrController(deps, options.networks), ipAddressController(deps)] : []),
-    nodeLifecycleController(deps, options.nodeLiveness, options.nodeLifecycle),
-    taintEvictionController(deps, options.nodeLiveness, options.taintEviction),
     replicaSetController(deps, options.replicaSet),
     replicationController(deps, options.replicaSet),
     deploymentController(deps, options.deployment),
