@@ -40,9 +40,16 @@ const WHO_AM_I: Target = {
   },
 };
 
+/** Where the new machine reaches the cluster, or where this peer is to dial the new machine. */
+interface TokenReach {
+  readonly address: string | undefined;
+  readonly dial: string | undefined;
+}
+
 export interface AdminDeps {
   readonly caPem: string;
-  join(body: Uint8Array, witness: boolean): Promise<JoinAnswer>;
+  /** `localAddress`: at which of this machine's addresses the request arrived. */
+  join(body: Uint8Array, witness: boolean, localAddress: string | undefined): Promise<JoinAnswer>;
   status(): unknown;
   /** Every node's paths; with `test`, after each has tried them. */
   network(test: boolean): Promise<NetworkReport>;
@@ -51,6 +58,7 @@ export interface AdminDeps {
     create(
       ttlSeconds: number,
       witness: boolean,
+      reach: TokenReach,
     ): Promise<{ readonly token: string; readonly id: string; readonly expires: string }>;
     list(): Promise<readonly { readonly id: string; readonly expires: string }[]>;
     revoke(id: string): Promise<boolean>;
@@ -93,7 +101,7 @@ function anonymousRoutes(deps: AdminDeps): Route[] {
     body: { maxBytes: MAX_JOIN_BODY_BYTES },
     deadlineMs: 30 * SECOND,
     async serve({ request, response, body }) {
-      const answer = await deps.join(body, path === WITNESS_PATH);
+      const answer = await deps.join(body, path === WITNESS_PATH, connectionOf(request).localAddress);
       await sendBytes(request, response, answer.status, Buffer.from(answer.body));
     },
   });
@@ -191,7 +199,7 @@ function clusterRoutes(deps: AdminDeps): Route[] {
     deadlineMs: MINUTE,
     serve,
   });
-  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body), isForWitness(body));
+  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body), isForWitness(body), reachOf(body));
   const revokeToken = async ({ rest }: RouteCall) => {
     if (!(await deps.tokens.revoke(rest))) throw notFoundPath();
     return { id: rest };
@@ -268,6 +276,15 @@ function isForWitness(body: Buffer): boolean {
   const { witness = false } = JSON.parse(body.toString()) as { witness?: unknown };
   if (typeof witness !== 'boolean') throw badRequest('witness must be true or false');
   return witness;
+}
+
+/** Of a body that {@link ttlOf} has accepted. */
+function reachOf(body: Buffer): TokenReach {
+  const { address, dial } = JSON.parse(body.toString()) as { address?: unknown; dial?: unknown };
+  if (address !== undefined && typeof address !== 'string') throw badRequest('address must be a string');
+  if (dial !== undefined && typeof dial !== 'string') throw badRequest('dial must be a string');
+  if (address !== undefined && dial !== undefined) throw badRequest('give address or dial, not both');
+  return { address, dial };
 }
 
 function ttlOf(body: Buffer): number {

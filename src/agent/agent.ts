@@ -75,6 +75,7 @@ export async function runAgent(
   const names = () => machineNames(config, address, { name: hostname(), searches: resolver.settings.searches });
   await preflight(config, listenHostOf(config, address));
   const enrolment = await enrol(base, config, names());
+  await address.prefer(enrolment.joinedFrom);
   onProgress?.();
   const failure = new AbortController();
   const place = { address, names, kernelEvents };
@@ -164,6 +165,7 @@ async function assemble(
   const storeBase = { ...base, clock: failStopClock(base.clock, watchdog) };
   const store = createStore(storeBase, config, enrolment, mesh, registry, disk, seal);
   const { replica } = store;
+  mesh.gossipState(replica);
   const certificates = new Certificates(base, enrolment.ca, identity, {
     dataDir: config.dataDir,
     apiUrl: () => `https://${config.listenAddress ?? address.own}:${config.apiPort}`,

@@ -41,12 +41,13 @@ import { processHarm } from '../admin/chaos.js';
 import { Dashboard, dashboardPeers } from '../admin/dashboard.js';
 import { fencedStore } from '../cluster/fencing.js';
 import { kubernetesIp, type Enrolment } from './identity.js';
-import { createApiEndpoints, createNodeHeartbeats } from '../cluster/liveness.js';
+import { createNodeHeartbeats } from '../cluster/liveness.js';
 import { verifiedAs } from '../cluster/network/node-addresses.js';
 import type { PeerRemoval } from '../cluster/peer-removal.js';
 import type { MachineAddress } from '../host/machine-address.js';
 import type { HistoryDeps } from '../admin/history-endpoint.js';
 import type { LogsDeps } from '../admin/logs-endpoint.js';
+import { Joins } from './joins.js';
 import type { Mesh } from './mesh.js';
 import type { Sites } from './sites.js';
 import type { Store } from './store.js';
@@ -87,7 +88,7 @@ export interface Api {
 export function createApi(
   base: AgentBase,
   config: AgentConfig,
-  address: Pick<MachineAddress, 'current'>,
+  address: Pick<MachineAddress, 'current' | 'all' | 'prefer'>,
   enrolment: Enrolment & { readonly certificates: Certificates },
   mesh: Mesh,
   sites: Sites,
@@ -218,8 +219,8 @@ const samplerOptions = (config: AgentConfig): SamplerOptions => ({
 function createExtension(
   base: AgentBase,
   config: AgentConfig,
-  address: Pick<MachineAddress, 'current'>,
-  { identity, ca }: Enrolment,
+  address: Pick<MachineAddress, 'current' | 'all' | 'prefer'>,
+  { identity, ca, certificates }: Enrolment & { readonly certificates: Certificates },
   mesh: Mesh,
   sites: Sites,
   replica: Replica,
@@ -234,7 +235,6 @@ function createExtension(
   const { clusterId, clusterCidr, serviceCidr } = identity;
   const { membership } = mesh;
   const tokens = createTokenStore(client);
-  const endpoints = createApiEndpoints(membership);
   const joinDeps = {
     ...base,
     ca,
@@ -258,8 +258,20 @@ function createExtension(
     unfit: (formats: VersionRange) =>
       formatRefusal({ formats: FORMATS, level: replica.level }, { formats, level: FIRST_FORMAT }),
     outdated: (kubernetes: number | undefined) => release.joinRefusal(kubernetes),
-    peers: () => membership.members().map(({ id, addresses }) => ({ id, addresses })),
+    peers: () => joins.peers(),
   };
+  const joins: Joins = new Joins(
+    {
+      ...base,
+      mesh,
+      address,
+      tls: () => certificates.tls,
+      handle: (body, witness) => handleJoin(joinDeps, body, witness),
+      isAlone: () => replica.registry?.peers.length === 1,
+    },
+    config,
+  );
+  joins.listen();
   return createAdminApi({
     caPem: identity.caCertPem,
     status: () => ({
@@ -267,20 +279,27 @@ function createExtension(
         ...storeWarnings(config.dataDir, replica),
         ...sites.warnings(),
         ...warnings(),
+        ...mesh.warnings(),
         ...release.warnings(),
       ]),
       kubernetes: release.state,
     }),
-    join: (body, witness) => handleJoin(joinDeps, body, witness),
+    join: (body, witness, localAddress) => joins.atApi(body, witness, localAddress),
     tokens: {
-      create: async (ttlSeconds, witness) => {
-        // This peer first: it is certainly up to date on the token.
-        const others = endpoints.current().map(({ ip, port }) => `${ip}:${port}`);
-        const addresses = [...new Set([`${address.current}:${config.apiPort}`, ...others])];
-        const request = { addresses, caHash: ca.hash, ttlMs: ttlSeconds * 1000, witness };
+      create: async (ttlSeconds, witness, { address: named, dial }) => {
+        const target = dial === undefined ? undefined : joins.dialTarget(dial);
+        const ttlMs = ttlSeconds * 1000;
+        const request = {
+          addresses: joins.addresses(named),
+          caHash: ca.hash,
+          ttlMs,
+          witness,
+          dials: target !== undefined,
+        };
         const token = await createToken({ clock, random, store: tokens }, request);
         const { id, expiresMs } = parseToken(token, clock.nowMs());
-        return { token, id, expires: rfc3339(expiresMs), ...(witness ? { witness } : {}) };
+        if (target) joins.dial(id, target, ttlMs);
+        return { token, id, expires: rfc3339(expiresMs), address: named, dial, ...(witness ? { witness } : {}) };
       },
       list: async () =>
         (await tokens.list()).map(({ id, expiresMs, witness }) => ({
@@ -288,7 +307,10 @@ function createExtension(
           expires: rfc3339(expiresMs),
           ...(witness ? { witness } : {}),
         })),
-      revoke: (id) => tokens.revoke(id),
+      revoke: (id) => {
+        joins.revoked(id);
+        return tokens.revoke(id);
+      },
     },
     removePeer: async (name, force) => {
       const request: PeerRemoval = { removePeer: { name, force } };

@@ -26,6 +26,8 @@ export interface Enrolment {
   readonly peers: readonly { readonly id?: string; readonly addresses: readonly string[] }[];
   /** Asks the peers of the join token where the others are: of a machine that belongs to its cluster already. */
   readonly askToken?: () => Promise<Enrolment['peers']>;
+  /** The address of this machine from which it has just joined. */
+  readonly joinedFrom?: string | undefined;
   /** An empty store may found the state: false for a peer that joined and has not caught up. */
   readonly founded: boolean;
 }
@@ -78,14 +80,20 @@ export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames
     });
     return finish(deps, config, identity, [], true);
   }
-  const result = await join(deps.clock, config.join, {
-    nodeName: config.name,
-    peerId: keys.peerId,
-    addresses: [...names.addresses, ...names.dnsNames],
-    formats: FORMATS,
-    kubernetes: NEWEST_MINOR,
-  });
-  return finish(deps, config, joinedIdentity(keys, result), result.peers, false);
+  const result = await join(
+    deps.clock,
+    config.join,
+    {
+      nodeName: config.name,
+      peerId: keys.peerId,
+      addresses: [...names.addresses, ...names.dnsNames],
+      formats: FORMATS,
+      kubernetes: NEWEST_MINOR,
+    },
+    { host: config.listenAddress ?? '0.0.0.0', port: config.p2pPort },
+  );
+  const enrolment = await finish(deps, config, joinedIdentity(keys, result), result.peers, false);
+  return { ...enrolment, joinedFrom: result.localAddress };
 }
 
 /** The token's CA hash, without asking whether it has expired: a machine that has joined already only compares it. */
@@ -131,7 +139,9 @@ async function comeBack(
     ca,
     peers: [],
     // What else the answer holds is what this machine has.
-    ...(token === undefined ? {} : { askToken: async () => (await join(deps.clock, token, joiner)).peers }),
+    ...(token === undefined || parseTokenLoosely(token).dials
+      ? {}
+      : { askToken: async () => (await join(deps.clock, token, joiner)).peers }),
     founded: existsSync(joinPath(config.dataDir, FOUNDER_FILE)),
   };
 }

@@ -8,12 +8,13 @@ import type { TcpProbe } from '../p2p/machine-watch.js';
 import { Membership } from '../p2p/membership.js';
 import { MeshDirectory } from '../p2p/mesh-directory.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
-import { PeerExchange } from '../p2p/peer-exchange.js';
+import { PeerExchange, type Announcement, type GossipedState } from '../p2p/peer-exchange.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
 import { verifyHello, membershipHello } from '../security/ca/hello.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import { fileAddressBook } from '../p2p/address-book.js';
+import type { Replica } from '../store/replication/replica.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import type { PeerAllowlist } from '../cluster/peer-allowlist.js';
@@ -43,12 +44,18 @@ export interface Mesh extends MeshView {
   describe(change: Partial<PeerAttributes>): void;
   /** Tells the others where this machine is now. */
   announce(): void;
+  /** From now on this peer gossips that replica's sequencer and state digest. */
+  gossipState(replica: Pick<Replica, 'leader' | 'position'>): void;
+  /** For `skein status`. */
+  warnings(): readonly string[];
+  /** Aborts when the mesh stops. */
+  readonly stopped: AbortSignal;
   /** Cuts this peer off from all others for a time. */
   isolate(seconds: number): void;
 }
 
 /** What the mesh has to know of who this peer is. */
-export interface MeshEnrolment extends Pick<Enrolment, 'peers'> {
+export interface MeshEnrolment extends Pick<Enrolment, 'peers' | 'joinedFrom'> {
   readonly identity: Pick<NodeIdentity, 'nodeName' | 'peerKey' | 'membership' | 'clusterId' | 'caCertPem'> & {
     readonly clusterSecret: MeshSecret;
   };
@@ -115,9 +122,25 @@ export function createMesh(
   };
   const tcpProbe: TcpProbe = async (at, timeoutMs) =>
     isolation.reason === undefined && (await probeTcp(base.clock, at, timeoutMs)) !== 'silent';
-  const peerMesh = new MeshDirectory({ transport, membership, isRemoved: (id) => gate.isRevoked(id) });
+  const peerMesh = new MeshDirectory({
+    transport,
+    membership,
+    isRemoved: (id) => gate.isRevoked(id),
+    isOwn: (ip) => address.has(ip),
+  });
   gate.onRevoked(() => peerMesh.changed());
-  const services = [membership, peerMesh, new PeerExchange(base, transport), transport];
+  let state = (): GossipedState | undefined => undefined;
+  const publicAddresses = () => peerMesh.publicHosts.map((host) => `${host}:${config.p2pPort}`);
+  const exchange = new PeerExchange(base, transport, { publicAddresses, state: () => state() });
+  let announcedPublic = '';
+  peerMesh.onChange(() => {
+    if (publicAddresses().join() === announcedPublic) return;
+    announcedPublic = publicAddresses().join();
+    exchange.announce();
+  });
+  const ended = new AbortController();
+  const end: Service = { name: 'mesh', start: () => Promise.resolve(), stop: () => Promise.resolve(ended.abort()) };
+  const services = [membership, peerMesh, exchange, transport, end];
   return {
     transport,
     membership,
@@ -128,5 +151,24 @@ export function createMesh(
     announce,
     describe,
     isolate,
+    stopped: ended.signal,
+    gossipState(replica) {
+      state = () => stateOf(replica);
+    },
+    warnings: () => exchange.unconnected().map((other) => unconnectedText(other, state())),
   };
+}
+
+/** Two logs that end at the same revision of the same term are the same, and so is the state that follows from them. */
+function stateOf({ leader, position }: Pick<Replica, 'leader' | 'position'>): GossipedState {
+  const { epoch, revision } = position.applied;
+  return { sequencer: leader, digest: `${epoch.n}/${epoch.leader}/${revision}` };
+}
+
+function unconnectedText(other: Announcement, own: GossipedState | undefined): string {
+  const isSplit = other.sequencer !== own?.sequencer && other.digest !== own?.digest;
+  return (
+    `peer ${other.name} is heard of through others, but there is no direct or relayed connection to it` +
+    (isSplit ? ': it follows another sequencer, and its state differs' : '')
+  );
 }

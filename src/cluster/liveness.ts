@@ -120,7 +120,8 @@ function silencedNode(node: Node, hasNat: boolean): Silenced {
   // Its IPv6 address is one of the pod network's, which says nothing of the machine.
   const own = internalIps(node).filter((address) => !address.includes(':'));
   const hosts = hasNat ? [podNetworkAddress(node) ?? []].flat() : own;
-  return { name: metadata.name ?? '', addresses: port === undefined ? [] : hosts.map((host) => `${host}:${port}`) };
+  const addresses = port === undefined ? [] : hosts.map((host) => `${host}:${port}`);
+  return { name: metadata.name ?? '', addresses, presumedUp: hasNat };
 }
 
 export function createNodeLiveness(membership: MembershipView, watch: MachineWatch): NodeLiveness {

@@ -90,7 +90,11 @@ export class MachineAddress implements Service {
 
   private constructor(
     private readonly deps: MachineAddressDeps,
-    private readonly options: { readonly dataDir: string; readonly address?: string | undefined },
+    private readonly options: {
+      readonly dataDir: string;
+      readonly address?: string | undefined;
+      readonly listenAddress?: string | undefined;
+    },
     private network: MachineNetwork,
     private chosen: string,
   ) {}
@@ -122,6 +126,20 @@ export class MachineAddress implements Service {
   /** Whether that address is on this machine. */
   has(ip: string): boolean {
     return ip.startsWith('127.') || this.network.addresses.some((one) => one.ip === ip);
+  }
+
+  /** A peer and this machine reached each other at that address of it: it is the one to be known by, unless one is configured. */
+  async prefer(ip: string | undefined): Promise<void> {
+    const { address, listenAddress } = this.options;
+    if (ip === undefined || ip === this.chosen || (address ?? listenAddress) !== undefined) return;
+    if (isLinkLocal(ip) || !this.network.addresses.some((one) => one.ip === ip)) return;
+    this.deps.log.info('peers reach this machine at another address: set --address to override', {
+      before: this.chosen,
+      now: ip,
+    });
+    this.chosen = ip;
+    await this.remember();
+    for (const listener of this.listeners) listener();
   }
 
   /** Called after {@link current} or {@link all} changed. */

@@ -20,7 +20,7 @@ export interface Silenced {
   /** How much longer than on a LAN an answer may take, in milliseconds. */
   readonly slackMs?: number;
   /**
-   * There is reason to think that only its agent ended, and the way to the machine may depend on that agent. The machine counts as
+   * The way to the machine may depend on an agent that has just ended, or on a relay that is still being found. The machine counts as
    * answering until it really has, for {@link PRESUMED_MS} at most.
    */
   readonly presumedUp?: boolean;
@@ -63,7 +63,7 @@ export interface MachineWatchOptions {
 
 interface Machine {
   silenced: Silenced;
-  presumedUntilMs: number;
+  hasAnswered: boolean;
   readonly sinceMs: number;
   /** The last try; undefined before the first is over. */
   answered: boolean | undefined;
@@ -143,7 +143,7 @@ export class MachineWatch implements Service {
     const sinceMs = this.deps.clock.monotonicMs();
     const machine: Machine = {
       silenced,
-      presumedUntilMs: silenced.presumedUp ? sinceMs + PRESUMED_MS : -Infinity,
+      hasAnswered: false,
       sinceMs,
       answered: undefined,
       darkSinceMs: undefined,
@@ -166,7 +166,7 @@ export class MachineWatch implements Service {
       () => false,
     );
     if (this.machines.get(name) !== machine) return;
-    if (answered) machine.presumedUntilMs = -Infinity;
+    machine.hasAnswered ||= answered;
     machine.answered = answered;
     this.conclude();
     const darkMs = clock.monotonicMs() - (machine.darkSinceMs ?? clock.monotonicMs());
@@ -178,7 +178,10 @@ export class MachineWatch implements Service {
   private conclude(): void {
     const heardOf = this.deps.heardOf();
     for (const [name, machine] of this.machines) {
-      const isPresumed = this.deps.clock.monotonicMs() < machine.presumedUntilMs;
+      const isPresumed =
+        machine.silenced.presumedUp === true &&
+        !machine.hasAnswered &&
+        this.deps.clock.monotonicMs() - machine.sinceMs < PRESUMED_MS;
       const dark = machine.answered === false && !heardOf.has(name) && !isPresumed;
       if (!dark) machine.darkSinceMs = undefined;
       else machine.darkSinceMs ??= this.deps.clock.monotonicMs();

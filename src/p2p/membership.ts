@@ -51,7 +51,7 @@ const UNWATCHED_EVERY = 40;
 
 const CHANNEL = 'membership';
 const MAX_ATTRIBUTE_BYTES = 4096;
-const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'tunnel'];
+const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'behindNat', 'joinPort', 'tunnel'];
 type Attributes = Readonly<Record<string, unknown>>;
 
 /**

@@ -19,6 +19,8 @@ export interface MeshDirectoryDeps {
   readonly transport: StreamTransport;
   readonly membership: MembershipView & { rttMs(id: PeerId): number | undefined };
   readonly isRemoved: (id: string) => boolean;
+  /** Whether this machine has that IP address. */
+  readonly isOwn: (host: string) => boolean;
 }
 
 export class MeshDirectory implements PeerMesh, Service {
@@ -27,6 +29,8 @@ export class MeshDirectory implements PeerMesh, Service {
   private readonly reports = new Map<PeerId, string>();
   private readonly listeners = new Set<() => void>();
   private stops: (() => void)[] = [];
+  /** The addresses at which others see this machine, and which it does not have itself. */
+  publicHosts: readonly string[] = [];
 
   constructor(private readonly deps: MeshDirectoryDeps) {}
 
@@ -103,7 +107,10 @@ export class MeshDirectory implements PeerMesh, Service {
     this.reports.delete(by);
     this.reports.set(by, host);
     const latestFirst = new Set([...this.reports.values()].toReversed());
-    this.setAttribute(ATTRIBUTE, [...latestFirst].slice(0, MAX_OBSERVED).toSorted());
+    const hosts = [...latestFirst].slice(0, MAX_OBSERVED).toSorted();
+    this.publicHosts = hosts.filter((one) => !this.deps.isOwn(one));
+    this.setAttribute(ATTRIBUTE, hosts);
+    this.setAttribute('behindNat', this.publicHosts.length > 0 || undefined);
   }
 
   private describe({ id, name, witness, liveness, attributes }: Member): MeshPeer {

@@ -24,7 +24,13 @@ type Saved = Pick<WitnessIdentity, 'nodeName' | 'clusterId' | 'caCertPem'> &
 
 export async function enrolWitness(
   { clock }: { readonly clock: Clock },
-  { dataDir, join: token, name }: Pick<AgentConfig, 'dataDir' | 'join' | 'name'>,
+  {
+    dataDir,
+    join: token,
+    name,
+    listenAddress,
+    p2pPort,
+  }: Pick<AgentConfig, 'dataDir' | 'join' | 'name' | 'listenAddress' | 'p2pPort'>,
   addresses: readonly string[],
 ): Promise<MeshEnrolment> {
   if (await hasIdentity(dataDir)) {
@@ -40,7 +46,7 @@ export async function enrolWitness(
   ]);
   const peerKey = await newPeerKey();
   const joiner = { nodeName: name, peerId: peerIdOf(peerKey), addresses, formats: FORMATS };
-  const reply = await joinAsWitness(clock, token, joiner);
+  const reply = await joinAsWitness(clock, token, joiner, { host: listenAddress ?? '0.0.0.0', port: p2pPort });
   const identity: WitnessIdentity = {
     nodeName: name,
     clusterId: reply.clusterId,
@@ -50,7 +56,7 @@ export async function enrolWitness(
     clusterSecret: { prologue: Buffer.from(reply.prologue, 'base64'), tag: reply.tag },
   };
   await save(dataDir, identity);
-  return { identity, peers: reply.peers };
+  return { identity, peers: reply.peers, joinedFrom: reply.localAddress };
 }
 
 async function load(dataDir: string): Promise<WitnessIdentity | undefined> {

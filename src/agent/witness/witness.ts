@@ -29,6 +29,7 @@ import { PeerSearch } from '../../cluster/peer-search.js';
 import { replicaSettings } from '../replica-settings.js';
 import { witnessNetwork } from '../../cluster/witness/witness-network.js';
 import { removeDamagedStores, scrubStore } from '../../cluster/witness/scrub.js';
+import { JoinGateway } from './join-gateway.js';
 import { enrolWitness } from './witness-identity.js';
 import type { RunOptions } from '../run-options.js';
 
@@ -45,6 +46,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   await makeDirectories(config.dataDir, 0o700);
   const address = await MachineAddress.find(base, config);
   const enrolment = await enrolWitness(base, config, [address.current]);
+  await address.prefer(enrolment.joinedFrom);
   const gate = new PeerAllowlist();
   const store = join(config.dataDir, 'store');
   await scrubStore(base, store);
@@ -79,7 +81,9 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
     config.p2pPort,
   );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, removed);
-  const group = new ServiceGroup('witness', [address, ...mesh.services, replica, search, gatekeeper], log);
+  const gateway = new JoinGateway(base, mesh.peerMesh, { host: listenHostOf(config, address), port: config.apiPort });
+  const group = new ServiceGroup('witness', [address, ...mesh.services, replica, search, gatekeeper, gateway], log);
+  mesh.gossipState(replica);
   const forget = address.onChange(() => mesh.announce());
   await group.start(onProgress);
   await removeDamagedStores(store);

@@ -15,18 +15,38 @@ interface Created {
   readonly token: string;
   readonly id: string;
   readonly witness?: boolean;
+  readonly address?: string;
+  readonly dial?: string;
 }
 
 interface Listed {
   readonly items: readonly { readonly id: string; readonly expires: string; readonly witness?: boolean }[];
 }
 
-type CreateFlags = ConnectionFlags & { readonly ttl: string; readonly witness?: boolean; readonly kubelet?: boolean };
+type CreateFlags = ConnectionFlags & {
+  readonly address?: string;
+  readonly dial?: string;
+  readonly ttl: string;
+  readonly witness?: boolean;
+  readonly kubelet?: boolean;
+};
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command.command('create').description('Print a new token for `skein agent --join`'))
     .option('--ttl <duration>', 'Lifetime of the token, such as 30m or 24h', '24h')
     .option('--witness', 'Create a token that admits only a witness, not a full peer')
+    .addOption(
+      new Option(
+        '--address <host[:port]>',
+        'NAT address or DNS name at which the new machine reaches the cluster',
+      ).conflicts(['dial', 'kubelet']),
+    )
+    .addOption(
+      new Option(
+        '--dial <host[:port]>',
+        'Address of a new machine that cannot reach any peer: this peer connects to it',
+      ).conflicts(['address', 'kubelet']),
+    )
     .addOption(
       new Option('--kubelet', "Print the commands that join a machine with Kubernetes' own kubelet").conflicts(
         'witness',
@@ -53,12 +73,23 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
     context.stdout.write(await createKubeletToken({ client, clock: context.clock, random: systemRandom }, ttlMs));
     return;
   }
-  const body = JSON.stringify({ ttlSeconds: Math.round(ttlMs / 1000), witness: flags.witness });
-  const { token, id, witness } = await client.connection.json<Created>({ method: 'POST', path: PATH, body });
-  if (flags.witness && !witness) {
-    // An earlier release ignores the field and creates a token for a full peer.
+  const body = JSON.stringify({
+    ttlSeconds: Math.round(ttlMs / 1000),
+    witness: flags.witness,
+    address: flags.address,
+    dial: flags.dial,
+  });
+  const { token, id, witness, address, dial } = await client.connection.json<Created>({
+    method: 'POST',
+    path: PATH,
+    body,
+  });
+  const isAddressed = address === flags.address && dial === flags.dial;
+  if ((flags.witness && !witness) || !isAddressed) {
+    // An earlier release ignores these fields and creates an ordinary token for a full peer.
     await client.connection.request({ method: 'DELETE', path: `${PATH}/${encodeURIComponent(id)}` });
-    throw new CliError('this peer cannot create witness tokens: upgrade it first', 1);
+    const what = isAddressed ? 'witness tokens' : 'tokens with --address or --dial';
+    throw new CliError(`this peer cannot create ${what}: upgrade it first`, 1);
   }
   context.stdout.write(`${token}\n`);
 }

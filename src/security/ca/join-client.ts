@@ -1,18 +1,17 @@
 /** The side of a join that wants in. */
-import { request as httpsRequest, type RequestOptions } from 'node:https';
+import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../base/clock.js';
-import { errorText } from '../../base/log.js';
 import type { VersionRange } from '../../base/version-range.js';
 import { newServingRequest } from './authority.js';
+import { exchange, fetchCa, type JoinResponse, type JoinRoute } from './join-https.js';
+import type { ListenAt } from './join-listener.js';
 import {
-  CA_PATH,
   JOIN_PATH,
-  MAX_JOIN_BODY_BYTES,
   parseJoinReply,
   parseWitnessReply,
   WITNESS_PATH,
   type JoinReply,
-  type JoinRequest,
+  type PeerAddress,
   type WitnessReply,
 } from './join-protocol.js';
 import { certificateHash, isSignedBy, keyMatches } from './pem.js';
@@ -29,159 +28,165 @@ export interface Joiner {
   readonly kubernetes?: number;
 }
 
-export interface JoinResult extends JoinReply {
+interface Reached {
+  /** The address of this machine from which the peer was reached. */
+  readonly localAddress: string | undefined;
+}
+
+export interface JoinResult extends JoinReply, Reached {
   /** The key of `certPem`; it never left this machine. */
   readonly keyPem: string;
 }
 
-/** How long one request to one address may take. */
-const REQUEST_TIMEOUT_MS = 10_000;
+/** The first address of a token is tried alone for so long, then all at once, in milliseconds. */
+const HEAD_START_MS = 500;
 
 /**
- * Joins with a token: tries its addresses in order. Rejects with a {@link JoinError}; a refusal by a peer that was reached
- * and verified is final, an address that cannot be reached or verified is passed over.
+ * Joins with a token, at the first of its addresses that proves to be of the cluster. Rejects with a {@link JoinError}; a refusal by a
+ * peer that was reached and verified is final, an address that cannot be reached or verified is passed over.
+ * @param listen where to wait for a peer, if the token says that one dials this machine.
  */
-export async function join(clock: Clock, tokenText: string, joiner: Joiner): Promise<JoinResult> {
+export async function join(clock: Clock, tokenText: string, joiner: Joiner, listen?: ListenAt): Promise<JoinResult> {
   const { csrPem, keyPem } = await newServingRequest(joiner.nodeName);
-  return atAnyPeer(clock, tokenText, async (address, token) => {
-    const request = { ...joiner, tokenId: token.id, tokenSecret: token.secret, csrPem };
-    return { ...(await joinAt(clock, address, token, request, keyPem)), keyPem };
-  });
+  const { answer, address, token, ca } = await ask(clock, tokenText, JOIN_PATH, { ...joiner, csrPem }, listen);
+  const reply = parseJoinReply(answer.status, answer.body);
+  const isSound = certificateHash(reply.caCertPem) === token.caHash && isSignedBy(reply.certPem, ca);
+  if (!isSound || !keyMatches(reply.certPem, keyPem))
+    throw new JoinError('failed', `the certificates that ${address} sent do not belong together`);
+  const peers = token.dials ? reply.peers : withReached(reply.peers, address);
+  return { ...reply, peers, keyPem, localAddress: answer.localAddress };
 }
 
 /** The same for a witness. */
-export function joinAsWitness(clock: Clock, tokenText: string, joiner: Joiner): Promise<WitnessReply> {
-  return atAnyPeer(clock, tokenText, async (address, token) => {
-    const request = { ...joiner, tokenId: token.id, tokenSecret: token.secret, csrPem: '' };
-    const { answer } = await ask(clock, address, token, WITNESS_PATH, request);
-    const reply = parseWitnessReply(answer.status, answer.body);
-    if (certificateHash(reply.caCertPem) === token.caHash) return reply;
-    throw new JoinError('failed', `the certificate that ${address} sent is not that of the cluster`);
-  });
-}
-
-async function atAnyPeer<T>(
+export async function joinAsWitness(
   clock: Clock,
   tokenText: string,
-  joinThere: (address: string, token: JoinToken) => Promise<T>,
-): Promise<T> {
-  // Whether it has expired is for the cluster to say, whose clock set the time; if nobody answers, that may be why.
-  const token = parseToken(tokenText, 0);
-  let failure: JoinError | undefined;
-  for (const address of token.addresses) {
-    try {
-      return await joinThere(address, token);
-    } catch (error) {
-      if (!(error instanceof JoinError)) throw error;
-      if (error.code !== 'unreachable' && error.code !== 'hash-mismatch') throw error;
-      // Of several failures the suspicious one is told.
-      if (failure?.code !== 'hash-mismatch') failure = error;
-    }
-  }
-  if (failure?.code === 'unreachable') parseToken(tokenText, clock.nowMs());
-  throw failure ?? new JoinError('malformed-token', 'the join token has no addresses');
+  joiner: Joiner,
+  listen?: ListenAt,
+): Promise<WitnessReply & Reached> {
+  const { answer, address, token } = await ask(clock, tokenText, WITNESS_PATH, { ...joiner, csrPem: '' }, listen);
+  const reply = parseWitnessReply(answer.status, answer.body);
+  if (certificateHash(reply.caCertPem) !== token.caHash)
+    throw new JoinError('failed', `the certificate that ${address} sent is not that of the cluster`);
+  const peers = token.dials ? reply.peers : withReached(reply.peers, address);
+  return { ...reply, peers, localAddress: answer.localAddress };
 }
 
-async function joinAt(
-  clock: Clock,
-  address: string,
-  token: JoinToken,
-  request: JoinRequest & Pick<Joiner, 'formats'>,
-  keyPem: string,
-): Promise<JoinReply> {
-  const { ca, answer } = await ask(clock, address, token, JOIN_PATH, request);
-  const reply = parseJoinReply(answer.status, answer.body);
-  if (
-    certificateHash(reply.caCertPem) !== token.caHash ||
-    !isSignedBy(reply.certPem, ca) ||
-    !keyMatches(reply.certPem, keyPem)
-  )
-    throw new JoinError('failed', `the certificates that ${address} sent do not belong together`);
-  return reply;
+/** The peer that answered comes first. It may not know the address that it was reached at: a cloud's NAT, a DNS name. */
+function withReached(peers: readonly PeerAddress[], address: string): readonly PeerAddress[] {
+  const hostOf = (one: string) => one.slice(0, one.lastIndexOf(':'));
+  const host = hostOf(address);
+  const [first, ...others] = peers;
+  const own = first?.addresses[0];
+  if (!first || own === undefined || peers.some(({ addresses }) => addresses.map(hostOf).includes(host))) return peers;
+  return [{ ...first, addresses: [host + own.slice(hostOf(own).length), ...first.addresses] }, ...others];
 }
+
+interface Asked {
+  readonly address: string;
+  readonly ca: string;
+  readonly answer: JoinResponse;
+}
+
+type Post = (route: JoinRoute, ca: string) => Promise<Asked>;
 
 async function ask(
   clock: Clock,
-  address: string,
-  token: JoinToken,
+  tokenText: string,
   path: string,
-  request: JoinRequest & Pick<Joiner, 'formats'>,
-) {
-  const ca = await fetchCa(clock, address, token.caHash);
-  const body = JSON.stringify({ ...request, formats: [request.formats.oldest, request.formats.newest] });
-  // Any peer of the cluster will do, under whatever name or address the token knows it.
-  const answer = await exchange(clock, address, path, body, { ca, checkServerIdentity: () => undefined });
-  return { ca, answer };
-}
-
-/** Step one: nothing is sent, and what comes back counts only if the token pins it. */
-async function fetchCa(clock: Clock, address: string, caHash: string): Promise<string> {
-  const { status, body } = await exchange(clock, address, CA_PATH, undefined, { rejectUnauthorized: false });
-  const pem = Buffer.from(body).toString();
-  let hash: string | undefined;
-  try {
-    hash = status === 200 ? certificateHash(pem) : undefined;
-  } catch {
-    hash = undefined;
-  }
-  if (hash === undefined) throw new JoinError('unreachable', `${address} is not a peer of a skein cluster`);
-  if (hash !== caHash)
-    throw new JoinError('hash-mismatch', `the CA of the cluster at ${address} is not the one that the join token pins`);
-  return pem;
-}
-
-/** Nothing came back in time. */
-class SilenceError extends Error {
-  readonly code = 'ETIMEDOUT';
-}
-
-/** A machine without that port answers that it has none; firewalls say nothing, or that the machine cannot be reached. */
-const isRefusedOnTheWay = (error: unknown) =>
-  ['ETIMEDOUT', 'EHOSTUNREACH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '');
-
-function exchange(
-  clock: Clock,
-  address: string,
-  path: string,
-  body: string | undefined,
-  tls: RequestOptions,
-): Promise<{ status: number; body: Uint8Array }> {
-  const unreachable = (error: unknown) => {
-    const hint = isRefusedOnTheWay(error) ? ' (does a firewall there refuse this port?)' : '';
-    return new JoinError('unreachable', `cannot reach a peer at ${address}: ${errorText(error)}${hint}`, {
-      cause: error,
-    });
+  request: Joiner & { readonly csrPem: string },
+  listen: ListenAt | undefined,
+): Promise<Asked & { readonly token: JoinToken }> {
+  // Whether it has expired is for the cluster to say, whose clock set the time; if nobody answers, that may be why.
+  const token = parseToken(tokenText, 0);
+  const formats = [request.formats.oldest, request.formats.newest];
+  const body = JSON.stringify({ ...request, tokenId: token.id, tokenSecret: token.secret, formats });
+  const post: Post = async (route, ca) => {
+    // Any peer of the cluster will do, under whatever name or address the token knows it.
+    const answer = await exchange(clock, route, path, body, { ca, checkServerIdentity: () => undefined });
+    return { address: route.address, ca, answer };
   };
-  return new Promise((resolve, reject) => {
-    let url: URL;
-    try {
-      url = new URL(`https://${address}${path}`);
-    } catch (error) {
-      reject(unreachable(error));
-      return;
-    }
-    const headers = body === undefined ? {} : { 'content-type': 'application/json' };
-    const request = httpsRequest(url, { method: body === undefined ? 'GET' : 'POST', agent: false, headers, ...tls });
-    const cancel = clock.timer(REQUEST_TIMEOUT_MS, () => request.destroy(new SilenceError('timed out')));
-    const fail = (error: unknown) => {
-      cancel();
-      reject(unreachable(error));
+  try {
+    return {
+      token,
+      ...(await (token.dials && listen ? whenDialled(clock, token, listen, post) : atAnyPeer(clock, token, post))),
     };
-    request.on('error', fail);
-    request.on('response', (response) => {
-      const parts: Buffer[] = [];
-      let length = 0;
-      response.on('error', fail);
-      response.on('data', (part: Buffer) => {
-        parts.push(part);
-        length += part.length;
-        if (length > MAX_JOIN_BODY_BYTES) request.destroy(new Error('the answer is too long'));
-      });
-      response.on('end', () => {
-        cancel();
-        resolve({ status: response.statusCode ?? 0, body: Buffer.concat(parts) });
-      });
-    });
-    request.end(body);
+  } catch (error) {
+    if (error instanceof JoinError && error.code !== 'hash-mismatch') parseToken(tokenText, clock.nowMs());
+    throw error;
+  }
+}
+
+const isPassedOver = (error: unknown): error is JoinError =>
+  error instanceof JoinError && (error.code === 'unreachable' || error.code === 'hash-mismatch');
+
+async function atAnyPeer(clock: Clock, token: JoinToken, post: Post): Promise<Asked> {
+  const done = new AbortController();
+  const { signal } = done;
+  // Every request of a long token listens to it.
+  setMaxListeners(0, signal);
+  const tryAt = (address: string) =>
+    fetchCa(clock, { address, signal }, token.caHash).then(
+      (ca) => ({ address, ca, error: undefined }),
+      (error: unknown) => ({ address, ca: undefined, error }),
+    );
+  const [first = '', ...rest] = new Set(token.addresses);
+  const tries = new Map([[first, tryAt(first)]]);
+  const failures: JoinError[] = [];
+  const tryRest = () => {
+    for (const address of rest.splice(0)) tries.set(address, tryAt(address));
+  };
+  try {
+    const early = await Promise.race([tries.get(first), clock.sleep(HEAD_START_MS, signal).catch(() => undefined)]);
+    if (!early) tryRest();
+    while (tries.size > 0) {
+      const { address, ca, error } = await Promise.race(tries.values());
+      try {
+        if (ca === undefined) throw error;
+        return await post({ address }, ca);
+      } catch (failure) {
+        if (!isPassedOver(failure)) throw failure;
+        if (address === first) failures.unshift(failure);
+        else failures.push(failure);
+        tries.delete(address);
+        tryRest();
+      }
+    }
+  } finally {
+    done.abort();
+  }
+  throw explained(failures);
+}
+
+/** Of several failures the suspicious one is told, or else the first, with what to do. */
+function explained(failures: readonly JoinError[]): JoinError {
+  const suspicious = failures.find(({ code }) => code === 'hash-mismatch');
+  if (suspicious) return suspicious;
+  const others = failures.length > 1 ? `, nor at the ${failures.length - 1} other addresses of the token` : '';
+  return new JoinError(
+    'unreachable',
+    `${failures[0]?.message}${others}. If the peer is reached at another address, give it with \`skein token create --address\`; ` +
+      'if it cannot be reached from here, use `--dial` with the address of this machine',
+    { cause: failures[0] },
+  );
+}
+
+/** Anybody may connect meanwhile: who does not prove to be of the cluster is passed over. */
+async function whenDialled(clock: Clock, token: JoinToken, listen: ListenAt, post: Post): Promise<Asked> {
+  const { withIncoming } = await import('./join-listener.js');
+  return withIncoming(clock, listen, async (next) => {
+    let ca: string | undefined;
+    for (;;) {
+      const socket = await next();
+      const route = { address: `${socket.remoteAddress}:${socket.remotePort}`, socket };
+      try {
+        if (ca !== undefined) return await post(route, ca);
+        ca = await fetchCa(clock, route, token.caHash);
+      } catch (error) {
+        if (!isPassedOver(error)) throw error;
+      } finally {
+        socket.destroy();
+      }
+    }
   });
 }

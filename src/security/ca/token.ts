@@ -37,6 +37,8 @@ export interface JoinToken {
   readonly secret: string;
   /** Milliseconds since the epoch. */
   readonly expiresMs: number;
+  /** A peer connects to the joining machine, which cannot reach any. */
+  readonly dials?: true;
 }
 
 /** What the cluster remembers of a token. */
@@ -66,6 +68,7 @@ export async function createToken(
     readonly caHash: string;
     readonly ttlMs: number;
     readonly witness?: boolean;
+    readonly dials?: boolean;
   },
 ): Promise<string> {
   const id = Array.from({ length: 6 }, () => ID_ALPHABET[deps.random.int(ID_ALPHABET.length)]).join('');
@@ -77,12 +80,13 @@ export async function createToken(
     expiresMs,
     ...(request.witness ? { witness: true } : {}),
   });
-  return formatToken({ addresses: request.addresses, caHash: request.caHash, id, secret, expiresMs });
+  const { addresses, caHash, dials } = request;
+  return formatToken({ addresses, caHash, id, secret, expiresMs, ...(dials ? { dials } : {}) });
 }
 
 export function formatToken(token: JoinToken): string {
-  const { addresses, caHash, id, secret, expiresMs } = token;
-  const json = JSON.stringify({ a: addresses, h: caHash, i: id, s: secret, e: Math.floor(expiresMs / 1000) });
+  const { addresses, caHash, id, secret, expiresMs, dials } = token;
+  const json = JSON.stringify({ a: addresses, h: caHash, i: id, s: secret, e: Math.floor(expiresMs / 1000), d: dials });
   return PREFIX + Buffer.from(json).toString('base64url');
 }
 
@@ -100,12 +104,19 @@ export function parseToken(text: string, nowMs: number): JoinToken {
   } catch {
     throw malformed('it is damaged or was not copied completely');
   }
-  const { a, h, i, s, e } = fields;
+  const { a, h, i, s, e, d } = fields;
   const addresses = Array.isArray(a) ? a.filter((address) => typeof address === 'string') : [];
   if (addresses.length === 0 || typeof h !== 'string' || typeof i !== 'string' || typeof s !== 'string')
     throw malformed('a part of it is missing');
   if (typeof e !== 'number') throw malformed('it has no expiry');
-  const token = { addresses, caHash: h, id: i, secret: s, expiresMs: e * 1000 };
+  const token = {
+    addresses,
+    caHash: h,
+    id: i,
+    secret: s,
+    expiresMs: e * 1000,
+    ...(d === true ? { dials: true as const } : {}),
+  };
   if (nowMs > token.expiresMs) throw expired(token.expiresMs);
   return token;
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { createNodeHeartbeats } from '../../../src/cluster/liveness.js';
+import { createMachineWatch, createNodeHeartbeats } from '../../../src/cluster/liveness.js';
+import { silentLogger } from '../../../src/base/log.js';
 import type { Liveness, Member, MembershipView } from '../../../src/p2p/membership-view.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 
@@ -44,5 +45,50 @@ describe('when nodes were heard', () => {
     looks = 0;
     for (let i = 0; i < 1_000; i++) heartbeats.heardMs(`n${i}`);
     assert.ok(looks <= 1, 'a thousand nodes are found in one look');
+  });
+});
+
+describe('where a silent machine is probed', () => {
+  const node = {
+    metadata: { name: 'home' },
+    spec: { podCIDR: '10.244.2.0/24' },
+    status: {
+      addresses: [{ type: 'InternalIP', address: '192.168.1.10' }],
+      daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } },
+    },
+  };
+  const silent = {
+    id: 'home',
+    name: 'home',
+    liveness: 'dead',
+    addresses: ['192.168.1.10:7443'],
+    attributes: { address: '192.168.1.10', apiPort: 6443, kubeletPort: 10_250 },
+  };
+
+  async function probed(own: object, ...others: object[]): Promise<string[]> {
+    const self = { id: 'self', name: 'self', liveness: 'alive', attributes: own };
+    const membership = {
+      self,
+      members: () => [self, ...others],
+      onChange: () => () => undefined,
+      setAttributes: () => undefined,
+    } as unknown as MembershipView;
+    const addresses: string[] = [];
+    const tcpProbe = (address: string) => Promise.resolve(addresses.push(address) < 0);
+    const reader = { list: () => [node] } as unknown as Parameters<typeof createMachineWatch>[2];
+    const watch = createMachineWatch({ clock: new ManualClock(), log: silentLogger }, { membership, tcpProbe }, reader);
+    await watch.start();
+    await watch.stop();
+    return addresses;
+  }
+
+  it('is its own address on a LAN', async () => {
+    assert.deepEqual(await probed({}, silent), ['192.168.1.10:7443', '192.168.1.10:10250', '192.168.1.10:6443']);
+    assert.deepEqual(await probed({}), ['192.168.1.10:10250']);
+  });
+
+  it('is its address in the pod network behind a NAT, also when it was never heard', async () => {
+    assert.deepEqual(await probed({}, { ...silent, reachableAt: [] }), ['10.244.2.1:10250']);
+    assert.deepEqual(await probed({ behindNat: true }), ['10.244.2.1:10250']);
   });
 });

@@ -38,6 +38,28 @@ describe('the address that a machine is known by', () => {
     assert.equal(chooseAddress(network('br0', ['br0', '192.168.1.7']), undefined), '192.168.1.7');
   });
 
+  it('is the one at which a peer was reached, also after a restart, unless one is configured', async () => {
+    const dataDir = await mkdtemp(join(tmpdir(), 'skein-address-'));
+    const read = () => Promise.resolve(network('eth1', ['eth0', '10.0.0.2'], ['eth1', '10.9.0.2']));
+    const find = (more = {}) =>
+      MachineAddress.find({ clock: new ManualClock(), log: silentLogger, read }, { dataDir, ...more });
+    try {
+      for (const configured of [{ address: '10.9.0.2' }, { listenAddress: '10.9.0.2' }]) {
+        const fixed = await find(configured);
+        await fixed.prefer('10.0.0.2');
+        assert.equal(fixed.current, '10.9.0.2');
+      }
+      const address = await find();
+      const seen: string[] = [];
+      address.onChange(() => seen.push(address.current));
+      for (const ip of ['127.0.0.1', '203.0.113.1', undefined, '10.0.0.2', '10.0.0.2']) await address.prefer(ip);
+      assert.deepEqual(seen, ['10.0.0.2']);
+      assert.equal((await find()).current, '10.0.0.2');
+    } finally {
+      await rm(dataDir, { recursive: true });
+    }
+  });
+
   it('is never a bridge of Docker when there is no route yet', () => {
     assert.equal(chooseAddress(network(undefined, ['docker0', '172.17.0.1']), undefined), '127.0.0.1');
     assert.equal(chooseAddress(network(undefined, ['docker0', '172.17.0.1']), '192.168.1.7'), '192.168.1.7');

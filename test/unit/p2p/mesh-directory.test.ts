@@ -16,7 +16,7 @@ describe('the mesh as other parts of the agent use it', () => {
   async function start(name: string, removed = new Set<string>()) {
     const transport = await libp2pPeer(name);
     const membership = new Membership({ clock: systemClock, log: silentLogger }, transport, { timeoutMs: 60_000 });
-    const mesh = new MeshDirectory({ transport, membership, isRemoved: (id) => removed.has(id) });
+    const mesh = new MeshDirectory({ transport, membership, isRemoved: (id) => removed.has(id), isOwn: () => true });
     for (const service of [membership, mesh, transport]) {
       await service.start();
       stops.push(() => service.stop());

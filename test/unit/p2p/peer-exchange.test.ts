@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { pack } from 'msgpackr';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { PeerExchange } from '../../../src/p2p/peer-exchange.js';
+import { PeerExchange, type PeerExchangeOptions } from '../../../src/p2p/peer-exchange.js';
 import type { PeerId, PeerInfo, Transport } from '../../../src/p2p/transport.js';
 import { SimClock } from '../../../src/testing/sim-clock.js';
 import { SimNetwork } from '../../../src/testing/sim-network.js';
@@ -31,7 +31,7 @@ describe('peer exchange', () => {
   });
 
   /** A peer that reaches only those whose address it was told: others are cut off until then. */
-  async function join(name: string, knows: readonly string[], options: { intervalMs?: number } = {}): Promise<void> {
+  async function join(name: string, knows: readonly string[], options: PeerExchangeOptions = {}): Promise<void> {
     const self = info(name);
     for (const other of transports.keys()) if (!knows.includes(other)) network.cut(self.id, other as PeerId);
     const transport = network.transport(self);
@@ -84,6 +84,21 @@ describe('peer exchange', () => {
       limitMs: 30_000,
       what: 'told again',
     });
+  });
+
+  it('gossips public addresses, sequencer and digest to peers that it cannot reach', async () => {
+    network.separate('second' as PeerId, 'third' as PeerId);
+    await join('first', []);
+    await join('second', ['first']);
+    const state = { sequencer: 'third', digest: '7' };
+    await join('third', ['first'], { state: () => state, publicAddresses: () => ['public:7443'] });
+    await clock.run(25_000);
+    assert.ok(told.includes('second: third at third:7443,public:7443'));
+    assert.deepEqual(exchanges[1]?.unconnected(), [{ name: 'third', ...state }]);
+    assert.deepEqual(exchanges[0]?.unconnected(), []);
+    await exchanges[2]?.stop();
+    await clock.run(40_000);
+    assert.deepEqual(exchanges[1]?.unconnected(), []);
   });
 
   it('drops what cannot be read, and hints that are none', async () => {

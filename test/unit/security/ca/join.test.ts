@@ -170,6 +170,7 @@ describe('joining a cluster', () => {
     assert.deepEqual(Object.keys(reply).toSorted(), [
       'caCertPem',
       'clusterId',
+      'localAddress',
       'membership',
       'peers',
       'prologue',
@@ -248,7 +249,7 @@ describe('joining a cluster', () => {
     silent.close();
     await assert.rejects(
       join(systemClock, await token(60_000, ['127.0.0.1:1']), joiner),
-      rejectsWith('unreachable', /ECONNREFUSED 127.0.0.1:1$/),
+      rejectsWith('unreachable', /ECONNREFUSED 127.0.0.1:1\. If .* --address/),
     );
   });
 
