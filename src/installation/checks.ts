@@ -1,9 +1,10 @@
 /** Preflight checks: what a machine needs to run an agent, and the command that installs what is missing. */
 import { readFile, statfs } from 'node:fs/promises';
-import { hostname, totalmem } from 'node:os';
+import { hostname, release, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
 import type { Command } from '../host/command.js';
+import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
 import { iptablesProblem, modulesPackage } from './iptables-support.js';
 import { installCommand, onEnterpriseLinux, type Distribution } from './packages.js';
@@ -54,13 +55,16 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
   sysctl: 'procps',
   nsenter: 'util-linux',
 };
+const NO_WIREGUARD = 'pod traffic to other networks is not encrypted and cannot pass a NAT';
 /** Without these an agent works, with less. */
 const USEFUL: Readonly<Record<string, { readonly package: string; readonly without: string }>> = {
   conntrack: { package: 'conntrack', without: 'UDP flows to deleted endpoints last until they time out' },
   btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, replicas or snapshots' },
+  wg: { package: 'wireguard-tools', without: NO_WIREGUARD },
+  'wireguard-go': { package: 'wireguard-go', without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
 };
 
-const PORTS = 'TCP 6443, 7443 and 10250 and UDP 8472';
+const PORTS = 'TCP 6443, 7443 and 10250 and UDP 7444 and 8472';
 const WITNESS_PORTS = 'TCP 7443';
 const GIB = 2 ** 30;
 
@@ -178,6 +182,13 @@ export async function hasMemoryCgroup(root = '/sys/fs/cgroup'): Promise<boolean>
 const inPath = (name: string, path: string) =>
   [...path.split(':'), '/usr/sbin', '/sbin'].some((dir) => dir !== '' && existsSync(`${dir}/${name}`));
 
+/** Only root with iproute2 can try it; for others the module's file has to do. */
+async function kernelOffersWireguard(command: Command): Promise<boolean> {
+  if (existsSync('/sys/module/wireguard') || (await kernelHasWireguard(command).catch(() => false))) return true;
+  const modules = await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => '');
+  return modules.includes('/wireguard.ko');
+}
+
 export async function readMachine(
   command: Command,
   {
@@ -207,13 +218,16 @@ export async function readMachine(
     ufw === true &&
     (await command.run('ufw', ['status']).catch(() => undefined))?.stdout.includes('Status: active') === true;
   const problem = engine && (await iptablesProblem(command));
+  const missing = [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path));
+  const needsWireguardGo =
+    engine !== undefined && missing.includes('wireguard-go') && !(await kernelOffersWireguard(command));
   return {
     isRoot: process.getuid?.() === 0,
     hostname: hostname(),
     memoryBytes: totalmem(),
     freeDiskBytes: disk.bavail * disk.bsize,
     freeDiskShare: disk.bavail / Math.max(1, disk.blocks),
-    missing: [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path)),
+    missing: missing.filter((name) => name !== 'wireguard-go' || needsWireguardGo),
     engine,
     hasSystemd: existsSync('/run/systemd/system'),
     hasNetwork,

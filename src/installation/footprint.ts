@@ -2,7 +2,7 @@
 import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';
-import { ROUTE_PROTOCOL } from '../node/network/model.js';
+import { PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } from '../node/network/model.js';
 
 export interface Footprint {
   /** Texts of `iptables-save` by program: `iptables`, and `ip6tables` where it is. */
@@ -10,6 +10,8 @@ export interface Footprint {
   /** `inet skein-policy`: family and name of nftables' tables. */
   readonly tables: readonly string[];
   readonly links: readonly string[];
+  /** Routing tables that policy rules lead to. */
+  readonly ruleTables: readonly number[];
   readonly mounts: readonly string[];
   /** Where {@link COMMAND} leads; undefined when it is no link. */
   readonly commandLink: string | undefined;
@@ -72,10 +74,22 @@ export function planNetworkRemoval(footprint: Footprint, before: OriginalState |
     const [family = '', name = ''] = table.split(' ');
     if (name.startsWith('skein')) actions.push({ do: 'run', argv: ['nft', 'delete', 'table', family, name] });
   }
+  // A wireguard-go exits with its device.
   for (const link of footprint.links.filter((name) => OWN_LINK.test(name))) {
     actions.push({ do: 'run', argv: ['ip', 'link', 'del', link], unless: /Cannot find device/ });
   }
-  actions.push({ do: 'run', argv: ['ip', 'route', 'flush', 'proto', String(ROUTE_PROTOCOL)] });
+  for (const table of footprint.ruleTables.filter((one) => Object.values(PROBE_TABLES).includes(one))) {
+    actions.push({
+      do: 'run',
+      argv: ['ip', 'rule', 'del', 'pref', String(PROBE_RULE_PRIORITY), 'lookup', String(table)],
+    });
+  }
+  for (const family of footprint.sysctls.has('net.ipv6.conf.all.forwarding') ? ['-4', '-6'] : ['-4']) {
+    actions.push({
+      do: 'run',
+      argv: ['ip', family, 'route', 'flush', 'table', 'all', 'proto', String(ROUTE_PROTOCOL)],
+    });
+  }
   for (const [key, value] of Object.entries(before?.sysctls ?? {})) {
     if (footprint.sysctls.has(key) && footprint.sysctls.get(key) !== value) {
       actions.push({ do: 'run', argv: ['sysctl', '-qw', `${key}=${value}`] });

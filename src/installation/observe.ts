@@ -28,11 +28,12 @@ async function readSysctls(): Promise<Map<string, string>> {
 }
 
 export async function readFootprint(command: Command, dataDir: string): Promise<Footprint> {
-  const [v4, v6, tables, links, mounts, commandLink, sysctls] = await Promise.all([
+  const [v4, v6, tables, links, rules, mounts, commandLink, sysctls] = await Promise.all([
     outputOf(command, 'iptables-save'),
     outputOf(command, 'ip6tables-save'),
     outputOf(command, 'nft', 'list', 'tables'),
     outputOf(command, 'ip', '-o', 'link', 'show'),
+    outputOf(command, 'ip', 'rule', 'show'),
     readFile('/proc/self/mountinfo', 'utf8'),
     readlink(COMMAND).catch(() => undefined),
     readSysctls(),
@@ -44,6 +45,7 @@ export async function readFootprint(command: Command, dataDir: string): Promise<
     ]),
     tables: [...tables.matchAll(/^table (\S+ \S+)$/gm)].map(([, table = '']) => table),
     links: [...links.matchAll(/^\d+: ([^:@\s]+)/gm)].map(([, name = '']) => name),
+    ruleTables: [...rules.matchAll(/ lookup (\d+)/g)].map(([, table]) => Number(table)),
     mounts: mounts
       .split('\n')
       .map((line) =>

@@ -37,6 +37,19 @@ describe('what a machine lacks', () => {
     );
   });
 
+  it('includes WireGuard, as a warning', () => {
+    const found = problems({ ...bare, missing: ['wg', 'wireguard-go'] }).filter(({ text }) =>
+      text.includes('encrypted'),
+    );
+    assert.deepEqual(
+      found.map(({ level, remedy }) => [level, remedy]),
+      [
+        ['warning', 'apt-get install -y wireguard-tools'],
+        ['warning', 'apt-get install -y wireguard-go'],
+      ],
+    );
+  });
+
   it("names the package of the kernel's modules when iptables cannot write a rule", () => {
     const iptables = {
       problem: 'Extension comment revision 0 not supported',

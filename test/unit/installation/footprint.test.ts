@@ -32,7 +32,8 @@ COMMIT
 const footprint = (changes: Partial<Footprint> = {}): Footprint => ({
   firewalls: new Map([['iptables', FILTER + DOCKERS]]),
   tables: ['ip filter', 'inet skein-policy'],
-  links: ['lo', 'eth0', 'docker0', 'skein0', 'skein.vxlan', 'sk0123456789ab', 'skype0'],
+  links: ['lo', 'eth0', 'docker0', 'skein0', 'skein.vxlan', 'skein-wg-0a1b2c', 'sk0123456789ab', 'skype0'],
+  ruleTables: [52, 8303],
   mounts: ['/var/lib/skein/pods/a', '/var/lib/skein/pods/a/volumes/b'],
   commandLink: '/opt/skein/current/bin/skein',
   sysctls: new Map([
@@ -75,15 +76,24 @@ COMMIT
       'nft delete table inet skein-policy',
       'ip link del skein0',
       'ip link del skein.vxlan',
+      'ip link del skein-wg-0a1b2c',
       'ip link del sk0123456789ab',
-      'ip route flush proto 83',
+      'ip rule del pref 83 lookup 8303',
+      'ip -4 route flush table all proto 83',
       'sysctl -qw net.ipv4.conf.all.route_localnet=0',
     ]);
-    const nothing = footprint({ firewalls: new Map(), tables: [], links: ['lo'], mounts: [], sysctls: new Map() });
+    const nothing = footprint({
+      firewalls: new Map(),
+      tables: [],
+      links: ['lo'],
+      ruleTables: [],
+      mounts: [],
+      sysctls: new Map(),
+    });
     assert.deepEqual(planNetworkRemoval(nothing, undefined).map(describeAction), [
       'remove /etc/firewalld/zones/skein.xml',
       'remove /etc/firewalld/policies/skein-pods.xml',
-      'ip route flush proto 83',
+      'ip -4 route flush table all proto 83',
     ]);
   });
 
