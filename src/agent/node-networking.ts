@@ -106,6 +106,7 @@ export function createNodeNetworking(
       serviceCidr: settings.serviceCidr,
       machinePorts: [...machinePorts(config), config.proxyHealthPort],
       peerPort: config.p2pPort,
+      wireguardPort: config.wireguardPort,
       healthPort: config.proxyHealthPort,
       ...(settings.listenHost === '0.0.0.0' ? {} : { healthHost: settings.listenHost }),
     },

@@ -26,6 +26,7 @@ interface IpAddr {
     readonly local: string;
     readonly prefixlen: number;
     readonly scope: string;
+    readonly deprecated?: boolean;
   }[];
 }
 
@@ -63,6 +64,8 @@ export class Kernel {
       known?.iptables ?? this.rules('iptables'),
     ]);
     const found = parse<IpAddr>(links);
+    // There is always a loopback device: the output was lost, as on a full disk.
+    if (found.length === 0) throw new Error('`ip addr show` printed nothing');
     const sysctls = await this.sysctls(sysctlKeys(settings, found.map(({ ifname }) => ifname).filter(isTunnelDevice)));
     const tunnel = found.some(({ ifname }) => ifname === settings.vxlanDevice);
     const [neighbours, forwarding] = tunnel
@@ -77,6 +80,9 @@ export class Kernel {
         up: link.flags.includes('UP'),
         mtu: link.mtu,
         mac: link.address ?? '',
+        publicIpv6: link.addr_info
+          .filter(({ local, deprecated }) => /^[23][0-9a-f]{3}:/.test(local) && !deprecated)
+          .map(({ local }) => local),
         addresses: link.addr_info.filter(({ family }) => family === 'inet').map((a) => `${a.local}/${a.prefixlen}`),
       })),
       routes: parseRoutes(routes),

@@ -73,6 +73,8 @@ export interface Peer {
   readonly podCIDR6?: IpNetwork;
   /** The route that was chosen for it, or null for none. Absent where nothing probes: its address and the mode decide then. */
   readonly route?: Route | null;
+  /** No agent registered it, so none will announce anything. */
+  readonly isForeign?: boolean;
   /** VXLAN to it is being probed, whatever its route. */
   readonly probesVxlan?: boolean;
 }
@@ -108,6 +110,8 @@ export interface ObservedLink {
   readonly mac: string;
   /** `10.0.0.1/24` */
   readonly addresses: readonly string[];
+  /** Global unicast addresses, without a prefix length. */
+  readonly publicIpv6?: readonly string[];
 }
 
 /** The kernel's state as far as it concerns us. */

@@ -338,7 +338,8 @@ export class NodeNetwork implements Service, PathView {
       const name = node.metadata.name ?? '';
       const peer = name === this.options.nodeName ? undefined : peerOf(node, ranges, ranges6);
       if (typeof peer === 'string') unrouted.set(name, peer);
-      return typeof peer === 'object' ? [peer] : [];
+      const isForeign = node.status?.nodeInfo?.kubeletVersion?.includes('skein') !== true;
+      return typeof peer === 'object' ? [{ ...peer, isForeign }] : [];
     });
   }
 

@@ -63,6 +63,8 @@ export interface ProxyOptions {
   readonly machinePorts?: Iterable<number>;
   /** The TCP port at which peers talk, which no Service may take at any external address. */
   readonly peerPort?: number;
+  /** The same for the UDP port of WireGuard, which host ports may not take either. */
+  readonly wireguardPort?: number;
   /** Port of `/healthz` and `/livez`; none unless told. */
   readonly healthPort?: number;
   /** Where health checks are answered; all addresses unless told. */
@@ -306,6 +308,8 @@ class NodeProxy implements Proxy {
 
   private async reservations(): Promise<Reservations> {
     const { clusterCidr = DEFAULT_CLUSTER_CIDR, serviceCidr, machinePorts = [], peerPort } = this.options;
+    const { wireguardPort } = this.options;
+    const wireguard = wireguardPort === undefined ? [] : [portName(wireguardPort, 'UDP')];
     const { nodes, place, ipv6, ingressPorts } = this.deps;
     const tcp = (ports: Iterable<number>) => [...ports].map((port) => portName(port, 'TCP'));
     const ofNodes = (nodes?.list() ?? [])
@@ -314,9 +318,9 @@ class NodeProxy implements Proxy {
     return {
       networks: [clusterCidr, serviceCidr, ipv6?.current?.prefix].flatMap((text) => parseNetwork(text) ?? []),
       nodeAddresses: new Set([...ofNodes, place?.current, place?.own].flatMap((text) => parseAddress(text) ?? [])),
-      machinePorts: new Set([...tcp(machinePorts), VXLAN_PORT]),
+      machinePorts: new Set([...tcp(machinePorts), VXLAN_PORT, ...wireguard]),
       ingressPorts: new Set(tcp((await ingressPorts?.()) ?? [])),
-      peerPorts: new Set(tcp(peerPort === undefined ? [] : [peerPort])),
+      peerPorts: new Set([...tcp(peerPort === undefined ? [] : [peerPort]), ...wireguard]),
     };
   }
 

@@ -89,12 +89,6 @@ export class MemoryMesh {
     this.changed();
   }
 
-  observe(name: string, host: string): void {
-    const member = this.members.get(name);
-    if (member) member.observedHosts = [host];
-    this.changed();
-  }
-
   remove(name: string): void {
     this.removed.add(name);
     this.changed();

@@ -85,7 +85,12 @@ export class Sites {
   }
 
   /** `site`: a router, or `net` for a public machine. */
-  async addHost(name: string, site: string, address: string, mtu = 1500): Promise<void> {
+  async addHost(
+    name: string,
+    site: string,
+    address: string,
+    { mtu = 1500, kubeletVersion = 'v1.34.0+skein' } = {},
+  ): Promise<void> {
     await this.plugIn(name, site, address);
     const route = site === 'net' ? 'dev eth0' : 'via 192.168.1.1';
     await this.sh(
@@ -100,7 +105,7 @@ export class Sites {
     this.client.seed<Node>(NODES, {
       metadata: { name },
       spec: { podCIDR: `10.244.${index}.0/24`, podCIDRs: [`10.244.${index}.0/24`, `fd00:0:0:${index}::/64`] },
-      status: { addresses: [{ type: 'InternalIP', address }] },
+      status: { addresses: [{ type: 'InternalIP', address }], nodeInfo: { kubeletVersion } },
     } as Node);
   }
 

@@ -20,6 +20,9 @@ function useSites(suite: Mocha.Suite, build: (sites: Sites) => Promise<void>): S
 const tunnelsOf = async (sites: Sites, host: string): Promise<string[]> =>
   (await sites.sh(host, 'ip -br link')).match(/^skein-w\S+/gm) ?? [];
 
+const udpTunnelOf = async (sites: Sites, host: string) =>
+  (await tunnelsOf(sites, host)).find((name) => name.startsWith('skein-wg'));
+
 describe('a public machine and two homes with the same subnet', function () {
   const sites = useSites(this, async () => {
     await sites.addRouter('ra', '198.51.100.2');
@@ -79,7 +82,7 @@ describe('a public machine and two homes with the same subnet', function () {
     await sites.connected('a', 'b', 'wireguard');
     await sites.sh('ra', 'ip addr del 198.51.100.2/24 dev eth0; ip addr add 198.51.100.9/24 dev eth0; conntrack -F');
     await sites.until('b knows the new address', async () =>
-      (await sites.sh('b', `wg show ${(await tunnelsOf(sites, 'b'))[0]} endpoints`)).includes('198.51.100.9:'),
+      (await sites.sh('b', `wg show ${await udpTunnelOf(sites, 'b')} endpoints`)).includes('198.51.100.9:'),
     );
     await sites.connected('a', 'b', 'wireguard');
   });
@@ -107,7 +110,7 @@ describe('a public machine and two homes with the same subnet', function () {
   });
 
   it('replace a tunnel device that is gone', async () => {
-    await sites.sh('a', `ip link del ${(await tunnelsOf(sites, 'a')).find((name) => name.startsWith('skein-wg'))}`);
+    await sites.sh('a', `ip link del ${await udpTunnelOf(sites, 'a')}`);
     await sites.connected('a', 'pub', 'wireguard');
     await sites.connected('a', 'b', 'wireguard');
   });
@@ -118,7 +121,7 @@ describe('a public machine and two homes with the same subnet', function () {
       (
         await sites.sh(
           host,
-          `for device in ${(await tunnelsOf(sites, host)).join(' ')}; do wg show $device peers; done`,
+          `for device in ${(await tunnelsOf(sites, host)).join(' ')}; do wg show $device peers || true; done`,
         )
       ).trim();
     for (const host of ['a', 'pub']) {
@@ -141,6 +144,44 @@ describe('a public machine and two homes with the same subnet', function () {
   });
 });
 
+describe('two homes and no public node', function () {
+  const sites = useSites(this, async () => {
+    for (const [i, name] of ['a', 'b'].entries()) {
+      await sites.addRouter(`r${name}`, `198.51.100.${i + 2}`);
+      await sites.addHost(name, `r${name}`, '192.168.1.10');
+    }
+  });
+
+  it('punch through their NATs with the addresses that the mesh sees', async () => {
+    for (const name of ['a', 'b']) await sites.start(name);
+    await sites.connected('a', 'b', 'wireguard');
+  });
+
+  it('use their public IPv6 addresses where IPv4 does not pass', async () => {
+    for (const [own, other] of [
+      ['a', 'b'],
+      ['b', 'a'],
+    ] as const) {
+      await sites.sh(
+        `r${own}`,
+        `iptables -A FORWARD -j DROP
+        sysctl -qw net.ipv6.conf.all.forwarding=1
+        ip addr add 2001:db8::${own}/64 dev eth0 nodad
+        ip addr add 2001:db8:${own}::1/64 dev lan nodad
+        ip route add 2001:db8:${other}::/64 via 2001:db8::${other}`,
+      );
+      await sites.sh(
+        own,
+        `ip addr add 2001:db8:${own}::2/64 dev eth0 nodad; ip route add default via 2001:db8:${own}::1`,
+      );
+    }
+    await sites.until('a sends to the IPv6 address of b', async () =>
+      (await sites.sh('a', `wg show ${await udpTunnelOf(sites, 'a')} endpoints`)).includes('[2001:db8:b::2]:7444'),
+    );
+    await sites.connected('a', 'b', 'wireguard');
+  });
+});
+
 describe('two machines on one private link', function () {
   const sites = useSites(this, async () => {
     await sites.addRouter('r', '198.51.100.2');
@@ -160,9 +201,16 @@ describe('two machines on one private link', function () {
     assert.deepEqual(sites.status('a', 'b'), { node: 'b', path: 'direct', encrypted: false, sameLink: true });
   });
 
-  it('confirm the direct route with a probe, and start no tunnel', async () => {
+  it('confirm the direct route with a probe once both are upgraded', async () => {
     await sites.start('b');
     await sites.connected('a', 'b', 'direct');
+  });
+
+  it('route to a node without an agent by its address', async () => {
+    await sites.addHost('upstream', 'r', '192.168.1.12', { kubeletVersion: 'v1.34.0' });
+    await sites.until('there is a route', async () =>
+      (await sites.sh('a', 'ip route')).includes('10.244.3.0/24 via 192.168.1.12 '),
+    );
   });
 
   it('encrypt where the network drops the addresses of pods, and go back when it stops', async () => {
@@ -218,8 +266,8 @@ describe('two machines on one private link', function () {
 describe('two machines on a link with an MTU of 1280', function () {
   const sites = useSites(this, async () => {
     await sites.addRouter('r', '198.51.100.2');
-    await sites.addHost('a', 'r', '192.168.1.10', 1280);
-    await sites.addHost('b', 'r', '192.168.1.11', 1280);
+    await sites.addHost('a', 'r', '192.168.1.10', { mtu: 1280 });
+    await sites.addHost('b', 'r', '192.168.1.11', { mtu: 1280 });
   });
 
   it('give pods IPv6, with and without WireGuard', async () => {

@@ -75,9 +75,7 @@ export function statusOf(remote: Remote, remotes: Remotes, around: Circumstances
   const rttMs = reachable && path !== undefined ? pair.rttMs(path) : undefined;
   const mtu = mtuOf(remote, remotes);
   const isRelayedInTunnels = via !== undefined && (pair.terms.strict || remote.relayed?.encrypted !== false);
-  // A tunnel that ends at the node's own on-link address shows the link as well as a direct probe does.
-  const isTunnelOnLink = path === 'wireguard' && remote.endpoint?.startsWith(`${peer.address}:`) === true;
-  const isVerified = pair.rttMs('direct') !== undefined || path === 'direct' || path === 'vxlan' || isTunnelOnLink;
+  const isClearOnLink = link !== 'none' && (path === 'direct' || path === 'vxlan');
   return {
     node: peer.name,
     path: path === undefined ? 'none' : kindOf(path),
@@ -87,6 +85,6 @@ export function statusOf(remote: Remote, remotes: Remotes, around: Circumstances
     ...(reason === undefined ? {} : { reason }),
     ...(rttMs === undefined ? {} : { roundTripMs: Math.round(rttMs * 10) / 10 }),
     ...(mtu === undefined ? {} : { mtu }),
-    sameLink: link !== 'none' && isVerified,
+    sameLink: isClearOnLink || (path === 'wireguard' && remote.isEndpointOnLink),
   };
 }

@@ -137,6 +137,7 @@ export class PathManager {
         },
         maxMtu: (remote, carrier) => this.maxMtu(remote, carrier),
         endpointOf: (remote) => this.tunnels.endpointOf(remote),
+        onNewEndpoint: (remote) => this.tunnels.retry(remote),
         touched: (remote) => this.review(remote),
       },
       { name: options.nodeName, probeKey: this.probeKeys.publicKey },
@@ -147,6 +148,8 @@ export class PathManager {
   stop(): void {
     for (const cancel of this.cancels.splice(0)) cancel();
     this.sockets.close();
+    // The rest of the agent may take a while to stop, and the others must not take that for a broken path.
+    this.deps.mesh.setAttribute('tunnel', undefined);
   }
 
   paths(): PathStatus[] {
@@ -161,11 +164,14 @@ export class PathManager {
     const { links } = observed;
     const podCIDR = requireNetwork(self.podCIDR);
     if (verify || !this.announcement) await Promise.all([this.routing.ensureRules(podCIDR), this.checkInstallation()]);
-    const mtus = mtusOf(settings, uplinkOf(links, self.own ?? self.address), self.ipv6 !== undefined);
+    const uplink = uplinkOf(links, self.own ?? self.address);
+    const ipv6 = uplink?.publicIpv6?.slice(0, 2) ?? [];
+    const mtus = mtusOf(settings, uplink, self.ipv6 !== undefined);
     const own = new Set(links.flatMap(({ addresses }) => addresses.map((entry) => entry.split('/')[0])));
     const around: Surroundings = {
       isOnLink: (address) => isOnLink(settings, links, address),
       isOwn: (address) => own.has(address),
+      hasIpv6: ipv6.length > 0,
       podRanges: [settings.clusterCidr, ...(self.ipv6 ? [self.ipv6.prefix] : [])].map(requireNetwork),
     };
     const says: Announcement = {
@@ -173,7 +179,7 @@ export class PathManager {
       ...(this.routing.isUsable ? { probeKey: this.probeKeys.publicKey } : {}),
       ...(this.hasWireguard ? { publicKey: this.keys.publicKey } : {}),
       port,
-      addresses: this.otherAddresses(self),
+      addresses: this.otherAddresses(self, ipv6),
       mtu: mtus.wireguard,
     };
     this.mtus = mtus;
@@ -253,8 +259,8 @@ export class PathManager {
     this.checkedMs = nowMs;
   }
 
-  private otherAddresses(self: Self): IpAddress[] {
-    const others = this.deps.addresses().filter((address) => address !== self.address);
+  private otherAddresses(self: Self, ipv6: readonly string[]): IpAddress[] {
+    const others = [...ipv6, ...this.deps.addresses()].filter((address) => address !== self.address);
     return others.flatMap((address) => parseAddress(address) ?? []).slice(0, MAX_ADDRESSES);
   }
 
@@ -287,7 +293,13 @@ export class PathManager {
     else if (path === 'none') return;
     else if (!encrypted && reason !== undefined && via === undefined)
       log.warn('pod traffic to a node is not encrypted', { node, path, reason });
-    else log.info('path to a node', { node, path, via, reason });
+    else
+      log.info('path to a node', {
+        node,
+        path,
+        ...(via === undefined ? {} : { via }),
+        ...(reason === undefined ? {} : { reason }),
+      });
   }
 
   private statusOf(remote: Remote): PathStatus {

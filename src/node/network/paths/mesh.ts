@@ -41,10 +41,10 @@ export interface Announcement {
   readonly mtu: number;
 }
 
-/** What is known of another node's agent. `released`: a release that announces nothing. Undefined: nothing yet. */
+/** What is known of another node's agent. `released`: a release that announces nothing, or no agent at all. Undefined: nothing yet. */
 export type Counterpart = Announcement | 'released' | 'removed' | undefined;
 
-export const MAX_ADDRESSES = 4;
+export const MAX_ADDRESSES = 6;
 export const isMtu = (value: unknown): value is number => isPort(value) && value >= 296;
 
 export function parseAnnouncement(value: unknown): Announcement | undefined {

@@ -4,6 +4,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { parseRoutes } from '../kernel.js';
 import { ROUTE_PROTOCOL, type NetworkSettings } from '../model.js';
+import { isRefusal } from '../wireguard/device.js';
 import { planProbeRoutes, planProbeRules, type ObservedRule, type ProbedPeers } from './plan-probe-routes.js';
 
 export class ProbeRouting {
@@ -25,7 +26,7 @@ export class ProbeRouting {
       this.isUsable = true;
     } catch (error) {
       // Once it has worked, a failure is a passing one and no reason to give up encryption.
-      if (this.isUsable || (error as NodeJS.ErrnoException).code !== 'ERR_COMMAND_FAILED') throw error;
+      if (this.isUsable || !isRefusal(error)) throw error;
       if (!this.hasWarned) log.warn('paths to other nodes cannot be probed or encrypted', { reason: errorText(error) });
       this.hasWarned = true;
     }

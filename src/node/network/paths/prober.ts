@@ -19,6 +19,8 @@ export interface ProberDeps {
   /** The largest packet worth testing. */
   readonly maxMtu: (to: Remote, carrier: Carrier) => number;
   readonly endpointOf: (remote: Remote) => Endpoint | undefined;
+  /** A relay sees the node at another endpoint. */
+  readonly onNewEndpoint: (remote: Remote) => void;
   /** Called after anything that may have changed its path, MTU or health. */
   readonly touched: (remote: Remote) => void;
 }
@@ -66,7 +68,10 @@ export class Prober {
     if (!remote) return;
     const path: Path = probe.from ? `relay:${sender.peer.name}` : carrier;
     if (probe.from && (relayOf(remote.pair.current) ?? sender.peer.name) === sender.peer.name) {
+      const before = remote.relayed;
       remote.relayed = { ...probe.from, by: sender.peer.name };
+      // A NAT that picks random ports shows each relay another endpoint, which is no news.
+      if (before?.by === sender.peer.name && before.endpoint !== probe.from.endpoint) this.deps.onNewEndpoint(remote);
     }
     if (probe.type === 'ping') this.answer(remote, path, probe);
     else this.learn(remote, path, probe);
@@ -77,12 +82,11 @@ export class Prober {
     const { pair } = remote;
     const before = pair.current;
     if (use?.run === runOf(announcementOf(remote)?.probeKey)) {
-      // The leader names the relay, which is the same node from both ends.
       if (relayOf(use.path) === undefined || this.deps.remotes.has(relayOf(use.path) ?? ''))
         pair.follow(use.path, use.turn);
     }
     this.post(remote, path, { type: 'pong', sentMs, size });
-    // The leader need not wait for its next tick to learn that the path has come up. Only one side does so, or they would never stop.
+    // The leader need not wait for its next tick to learn that the path has come up. The follower does so only once for a switch, or they would never stop.
     const isNews = pair.leads ? pair.probed.includes(path) : pair.current !== before;
     if (isNews && !pair.works(path) && size === undefined) this.ping(remote, path);
   }

@@ -25,6 +25,7 @@ export interface Remote {
   relayed: (Forwarded & { readonly by: string }) | undefined;
   /** Where its WireGuard was when it last worked. */
   endpoint: Endpoint | undefined;
+  isEndpointOnLink: boolean;
   /** Ticks since the path in use was last answered, while its agent runs. */
   silentTicks: number;
 }
@@ -45,6 +46,7 @@ export function newRemote(peer: Peer, pair: Pair): Remote {
     mtus: new Map(),
     relayed: undefined,
     endpoint: undefined,
+    isEndpointOnLink: false,
     silentTicks: 0,
   };
 }

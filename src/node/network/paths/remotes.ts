@@ -104,7 +104,7 @@ export class Remotes {
   private refresh(remote: Remote, peer: Peer, member: MeshMember | undefined, situation: Situation): void {
     const hostsOf = () => [remote.peer.address, ...remote.observedHosts].join();
     const hosts = hostsOf();
-    const heard = member && counterpartOf(member);
+    const heard = member ? counterpartOf(member) : peer.isForeign === true ? 'released' : undefined;
     remote.peer = peer;
     remote.id = member?.id ?? remote.id;
     remote.says = remote.id !== undefined && this.deps.mesh.isRemoved(remote.id) ? 'removed' : (heard ?? remote.says);

@@ -35,7 +35,7 @@ const blocked = (reason: string, strict = false): Terms => ({
 
 /** What keeps a side from encrypting. */
 function obstacleOf(name: string, side: Announcement | 'released'): string | undefined {
-  if (side === 'released') return `${name} runs a release without WireGuard`;
+  if (side === 'released') return `${name} runs an earlier release or an upstream kubelet, which cannot encrypt`;
   if (!side.probeKey) return `the kernel of ${name} cannot route probes (it needs Linux 4.17 with policy routing)`;
   return side.publicKey
     ? undefined

@@ -3,18 +3,23 @@
  * exits when its device is deleted.
  */
 import type { IpNetwork } from '../../../base/ip-address.js';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { CommandError, runOrThrow, type Command } from '../../../host/command.js';
 import type { ObservedLink } from '../model.js';
 import { parseDump, planLink, planWireguard, type ObservedDevice, type TunnelKind, type WantedDevice } from './plan.js';
 
-const succeeds = (command: Command, program: string, ...args: string[]) =>
-  command.run(program, args).then(
-    ({ code }) => code === 0,
-    (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'ENOENT') throw error;
-      return false;
-    },
-  );
+/** Throws for a program that was killed or timed out: taking that for a lack of WireGuard would turn encryption off. */
+async function succeeds(command: Command, program: string, ...args: string[]): Promise<boolean> {
+  try {
+    await runOrThrow(command, program, args);
+    return true;
+  } catch (error) {
+    if (isRefusal(error) || (error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    throw error;
+  }
+}
+
+/** The program ran to its end and failed. */
+export const isRefusal = (error: unknown): boolean => error instanceof CommandError && error.result.code > 0;
 
 /** Tries it in a network namespace that ends at once. */
 export const kernelHasWireguard = (command: Command): Promise<boolean> =>
@@ -47,7 +52,7 @@ export class WireguardDevice {
       return await this.read();
     } catch (error) {
       // A wireguard-go that hangs, or whose control socket was deleted, is replaced at the next attempt.
-      await this.remove();
+      if (error instanceof CommandError) await this.remove();
       throw error;
     }
   }
@@ -74,7 +79,7 @@ export class WireguardDevice {
     const { command, name } = this;
     this.state = undefined;
     if (await succeeds(command, 'ip', 'link', 'add', name, 'type', 'wireguard')) return;
-    // It returns once the device and the control socket exist. With these variables set it would stay in the foreground or keep our files open.
+    // It returns once the device and the control socket exist. These variables would keep it, or its output, attached to us.
     await runOrThrow(command, 'env', [
       '-C',
       '/',

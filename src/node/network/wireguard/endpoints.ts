@@ -16,7 +16,7 @@ export type Endpoint = string & { readonly parsed: 'Endpoint' };
 export const endpointOf = (host: IpAddress, port: number): Endpoint =>
   (ipFamilyOf(host) === 'IPv6' ? `[${host}]:${port}` : `${host}:${port}`) as Endpoint;
 
-const hostOf = (text: string) => parseAddress(text.slice(0, text.lastIndexOf(':')).replace(/^\[|\]$/g, ''));
+export const hostOf = (text: string) => parseAddress(text.slice(0, text.lastIndexOf(':')).replace(/^\[|\]$/g, ''));
 
 export function parseEndpoint(text: unknown): Endpoint | undefined {
   if (typeof text !== 'string' || text.length > 64) return undefined;
@@ -39,6 +39,8 @@ export interface Surroundings {
   readonly isOnLink: (address: IpAddress) => boolean;
   /** Two homes may give their machines the same address. */
   readonly isOwn: (address: IpAddress) => boolean;
+  /** This machine has a public IPv6 address. */
+  readonly hasIpv6: boolean;
   /** Pod addresses: sending the tunnel there would loop. */
   readonly podRanges: readonly IpNetwork[];
 }
@@ -58,6 +60,7 @@ export function candidateEndpoints({ seen, hosts, port }: EndpointHints, around:
     host !== undefined &&
     !specialRangeOf(host) &&
     !around.isOwn(host) &&
+    (around.hasIpv6 || ipFamilyOf(host) === 'IPv4') &&
     !around.podRanges.some((range) => inNetwork(host, range));
   return [...new Set(all)].filter((endpoint) => isUsable(hostOf(endpoint))).slice(0, MAX_CANDIDATES);
 }

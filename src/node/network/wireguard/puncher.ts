@@ -52,7 +52,11 @@ export class Puncher {
       if (typeof attempt !== 'number' || !Number.isSafeInteger(attempt) || attempt < 0) return;
       if (!remote.pair.leads && type === 'try') this.schedule(remote, attempt);
       if (remote.pair.leads && type === 'tried') this.takeTurn(remote, attempt);
-      if (remote.pair.leads && type === 'ready') this.ask(remote);
+      if (remote.pair.leads && type === 'ready') {
+        // The follower has started over, because it has learnt something new.
+        if (this.progressOf(remote).count >= QUICK_ATTEMPTS) this.startOver(remote);
+        this.ask(remote);
+      }
     });
   }
 

@@ -10,7 +10,7 @@ import { isTunnelDevice, type ObservedLink, type Peer, type TunnelDevices } from
 import type { PathMesh } from '../paths/mesh.js';
 import { announcementOf, type Remote } from '../paths/remote.js';
 import { WireguardDevice } from './device.js';
-import { candidateEndpoints, type Endpoint, type Surroundings } from './endpoints.js';
+import { candidateEndpoints, hostOf, type Endpoint, type Surroundings } from './endpoints.js';
 import type { PublicKey } from './keys.js';
 import { allowedIpsOf, deviceName, networksOf, type ObservedPeer, type WantedPeer } from './plan.js';
 import { Puncher } from './puncher.js';
@@ -147,6 +147,8 @@ export class Tunnels {
     const wanted = remotes.flatMap((remote): WantedPeer[] => {
       const [publicKey, attempt, present] = [keyOf(remote), attempts.get(remote), this.stateOf(remote)];
       if (remote.pair.works('wireguard')) remote.endpoint = present?.endpoint ?? remote.endpoint;
+      const host = remote.endpoint && hostOf(remote.endpoint);
+      remote.isEndpointOnLink = host !== undefined && around.isOnLink(host);
       const reset =
         attempt !== undefined && Math.abs(nowSeconds - (present?.handshakeAt ?? 0)) > FRESH_HANDSHAKE_SECONDS;
       const candidates = reset ? this.candidatesOf(remote, around) : [];

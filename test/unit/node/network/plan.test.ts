@@ -36,6 +36,25 @@ describe('the plan of the pod network', () => {
     assert.deepEqual(fdb, [`fdb replace ${macOf(far.address)} dev skein.vxlan dst ${far.address} self permanent`]);
   });
 
+  it('follows the routes that were chosen, and lets no other pod address reach the default route', () => {
+    const routes = (wireguard: string | undefined) =>
+      planNetwork(
+        settings,
+        { ...self, devices: { wireguard } },
+        [
+          { ...near, route: null },
+          { ...far, route: { carrier: 'wireguard', mtu: 1328 } },
+        ],
+        empty,
+      ).ip.filter((line) => /^route|vxlan/.test(line));
+    const guard = 'route replace unreachable 10.244.0.0/16 proto 83';
+    assert.deepEqual(routes('skein-wg-0'), [guard, 'route replace 10.244.3.0/24 dev skein-wg-0 mtu 1328 proto 83']);
+    assert.deepEqual(routes(undefined), [guard]);
+    assert.ok(
+      planNetwork({ ...settings, mode: 'wireguard' }, self, undefined, empty).ip.some((line) => line === guard),
+    );
+  });
+
   it('removes routes of nodes that are gone, but none while the nodes are not known', () => {
     const observed = { ...empty, routes: [{ dst: '10.244.9.0/24', gateway: '192.0.2.9', dev: 'eth0' }] };
     const isRemoval = (line: string) => line === 'route del 10.244.9.0/24 proto 83';
@@ -156,6 +175,7 @@ COMMIT
   it('takes the tunnel away with the last node behind it', () => {
     const plan = planNetwork(settings, self, [near], done);
     assert.deepEqual(plan.ip, ['link del skein.vxlan']);
+    assert.match(plan.iptables, /^-X SKEIN-VXLANIN$/m);
     assert.deepEqual(plan.fdb, []);
   });
 

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import { seededRandom } from '../../../../../src/base/random.js';
+import { ROUTE_MODES } from '../../../../../src/node/network/model.js';
+import {
+  counterpartOf,
+  parseAnnouncement,
+  type Announcement,
+  type Counterpart,
+} from '../../../../../src/node/network/paths/mesh.js';
+import { ENCRYPTED, termsOf, type LinkKind } from '../../../../../src/node/network/paths/terms.js';
+import { newKeyPair } from '../../../../../src/node/network/wireguard/keys.js';
+
+const { publicKey } = newKeyPair(seededRandom(1));
+const bare: Announcement = { mode: 'auto', probeKey: publicKey, port: 7444, addresses: [], mtu: 1420 };
+const able: Announcement = { ...bare, publicKey };
+const terms = (own: Announcement, other: Counterpart, link: LinkKind) =>
+  termsOf({ name: 'a', says: own }, { name: 'b', says: other }, link);
+
+const announcements = fc
+  .record(
+    { mode: fc.constantFrom(...ROUTE_MODES), probeKey: fc.constant(publicKey), publicKey: fc.constant(publicKey) },
+    { requiredKeys: ['mode'] },
+  )
+  .map((some): Announcement => ({ port: 7444, addresses: [], mtu: 1420, ...some }));
+const counterparts = fc.oneof(announcements, fc.constantFrom<Counterpart>('released', 'removed', undefined));
+const links = fc.constantFrom<LinkKind>('private', 'public', 'none');
+
+describe('the paths that two nodes may use', () => {
+  it('are direct only on a private link, and only after a probe', () => {
+    assert.deepEqual(terms(able, able, 'private').allowed, ['direct', ...ENCRYPTED]);
+    assert.equal(terms(able, able, 'private').initial, undefined);
+    for (const link of ['public', 'none'] as const) assert.deepEqual(terms(able, able, link).allowed, ENCRYPTED);
+  });
+
+  it('are those of the earlier release with a node that runs it, whatever the mode', () => {
+    for (const mode of ['auto', 'direct', 'vxlan'] as const) {
+      assert.equal(terms({ ...able, mode }, 'released', 'public').initial, 'direct');
+      assert.equal(terms({ ...able, mode }, 'released', 'none').initial, 'vxlan');
+    }
+  });
+
+  it('need no probe without WireGuard, and name the machine that lacks it', () => {
+    assert.equal(terms(able, bare, 'private').initial, 'direct');
+    assert.match(terms(able, bare, 'none').reason ?? '', /^b lacks WireGuard/);
+  });
+
+  it('are the same from both ends', () => {
+    fc.assert(
+      fc.property(announcements, announcements, links, (a, b, link) => {
+        assert.deepEqual({ ...terms(a, b, link), reason: '' }, { ...terms(b, a, link), reason: '' });
+      }),
+    );
+  });
+
+  it('are never in clear text if either has the mode wireguard', () => {
+    fc.assert(
+      fc.property(announcements, counterparts, links, (a, b, link) => {
+        const strict: Announcement = { ...a, mode: 'wireguard' };
+        for (const { allowed, tolerated, initial } of [terms(strict, b, link), terms(a, strict, link)]) {
+          assert.ok([...allowed, ...tolerated, initial ?? 'wireguard'].every((kind) => ENCRYPTED.includes(kind)));
+        }
+      }),
+    );
+  });
+
+  it('include no new route to a node of which nothing is known, and none at all to a removed one', () => {
+    assert.deepEqual([terms(able, undefined, 'none').allowed, terms(able, undefined, 'none').initial], [[], undefined]);
+    assert.deepEqual(terms(able, 'removed', 'private').tolerated, []);
+  });
+});
+
+describe('what an agent announces', () => {
+  const member = { id: 'b', name: 'b', witness: false, liveness: 'alive', observedHosts: [] } as const;
+
+  it('tells an earlier release from an agent whose node is still starting', () => {
+    assert.equal(counterpartOf({ ...member, attributes: { version: 'v1' } }), 'released');
+    assert.equal(counterpartOf({ ...member, attributes: { version: 'v2', podNetwork: 'auto' } }), undefined);
+    assert.equal(counterpartOf({ ...member, attributes: {} }), undefined);
+  });
+
+  it('keeps nothing that is malformed, and takes an unknown mode for the strictest', () => {
+    assert.deepEqual(parseAnnouncement({ ...able }), able);
+    const odd = { mode: 'later', publicKey: 'remove', port: 1, mtu: 1420, addresses: ['192.0.2.1 up', 7, '192.0.2.2'] };
+    assert.deepEqual(parseAnnouncement(odd), { mode: 'wireguard', port: 1, mtu: 1420, addresses: ['192.0.2.2'] });
+    for (const field of ['port', 'mtu', 'addresses'])
+      assert.equal(parseAnnouncement({ ...able, [field]: '1' }), undefined);
+  });
+});
