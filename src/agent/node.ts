@@ -73,6 +73,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
       nodes,
       ...(ruleEvents ? [ruleEvents] : []),
       ...(network ? [network, networkLeftovers(network, runtime)] : []),
+      ...(network ? [settings.sites.forNode({ ...deps, nodes }, network)] : []),
       ...(policies ? [policies.enforcer] : []),
       dns,
       ...volumes.services,

@@ -47,7 +47,9 @@ function findingsOf(pair: NodePair): Finding[] {
   ];
   const text = `${names}: ${facts.filter(Boolean).join(', ')}${reachable ? '' : '; not probed'}`;
   const isSlow = pair.path === 'relay' || pair.path === 'stream';
-  return [{ level: reachable && !isSlow ? 'ok' : 'warning', text, ...remedy }];
+  // A direct route on a private link has no reason.
+  const isExposed = !pair.encrypted && reason !== undefined;
+  return [{ level: reachable && !isSlow && !isExposed ? 'ok' : 'warning', text, ...remedy }];
 }
 
 export function networkFindings(report: NetworkReport): Finding[] {

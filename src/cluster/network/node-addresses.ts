@@ -96,7 +96,7 @@ export class NodeAddresses {
   private mappingOf(path: PathStatus): Mapping {
     const node = this.deps.nodeOf(path.node);
     const internal = node && internalIp(node);
-    const isUnrouted = path.path === 'none' && !path.sameLink;
+    const isUnrouted = !path.sameLink && (path.path === 'none' || path.reachable === false);
     return {
       internal,
       podNetwork: node && podNetworkAddress(node),
