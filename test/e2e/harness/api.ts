@@ -77,7 +77,13 @@ export class Api {
           resolve({ status: response.statusCode ?? 0, body: parsed(text), text, warning });
         });
       });
-      sent.on('error', reject);
+      sent.on('error', (error) => {
+        reject(
+          signal.aborted
+            ? new Error(`${method} ${path} at ${peer}: no answer in ${timeoutMs} ms`, { cause: error })
+            : error,
+        );
+      });
       sent.end(data);
     });
   }
