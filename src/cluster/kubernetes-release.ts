@@ -29,20 +29,22 @@ export interface ReleaseState {
 
 export function releaseState(
   registry: Pick<PeerRegistry, 'peers'> | undefined,
-  members: readonly Pick<Member, 'name' | 'liveness' | 'attributes'>[],
+  members: readonly Pick<Member, 'id' | 'name' | 'liveness' | 'attributes'>[],
 ): ReleaseState {
   const registered = (registry?.peers ?? []).filter(({ witness }) => !witness);
-  const announced = members.filter(({ liveness }) => liveness !== 'dead');
-  const builds = [
-    ...registered.map(({ id, name, kubernetes = OLDEST_MINOR }) => ({ name: name || id, minor: kubernetes })),
-    // A witness announces no Kubernetes version.
-    ...announced.map(({ name, attributes }) => ({ name, minor: minorOf(attributes['version']) ?? NEWEST_MINOR })),
-  ];
-  const older = builds.filter(({ minor }) => minor < NEWEST_MINOR);
-  return {
-    minor: Math.max(OLDEST_MINOR, Math.min(NEWEST_MINOR, ...older.map(({ minor }) => minor))),
-    waitingFor: [...new Set(older.map(({ name }) => name))].toSorted(),
-  };
+  // A witness announces no Kubernetes version.
+  const announced = members
+    .filter(({ liveness }) => liveness !== 'dead')
+    .flatMap(({ id, name, attributes }) => {
+      const minor = minorOf(attributes['version']);
+      return minor === undefined ? [] : [{ id, name, minor }];
+    });
+  const recorded = registered.map(({ id, name, kubernetes = OLDEST_MINOR }) => ({ id, name, minor: kubernetes }));
+  const lowest = Math.min(NEWEST_MINOR, ...[...recorded, ...announced].map(({ minor }) => minor));
+  // An older sequencer does not record upgrades.
+  const current = new Map([...recorded, ...announced].map((peer) => [peer.id, peer]));
+  const older = [...current.values()].filter(({ minor }) => minor < NEWEST_MINOR);
+  return { minor: Math.max(OLDEST_MINOR, lowest), waitingFor: older.map(({ id, name }) => name || id).toSorted() };
 }
 
 /** Newer kinds whose objects do no harm where they are ignored. Components make most of them. */

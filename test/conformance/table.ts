@@ -1,6 +1,7 @@
 /** The list of Kubernetes' conformance tests (rows.tsv), and which rows are known to fail. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { NEWEST_MINOR } from '../../src/api/features/gates.js';
 
 export interface Row {
   readonly id: string;
@@ -13,8 +14,8 @@ export interface Row {
   readonly block: string;
   readonly image: string;
   readonly note: string;
-  /** Whether Kubernetes 1.32's suite has it; the others are of later releases. */
-  readonly in132: boolean;
+  /** Whether the suite of the release that skein serves has it. The others are of later releases, or on no list. */
+  readonly inRelease: boolean;
 }
 
 const text = (name: string) => readFileSync(fileURLToPath(new URL(name, import.meta.url)), 'utf8');
@@ -49,19 +50,19 @@ export const BLOCKS: Readonly<Record<string, string>> = {
 export function readRows(): readonly Row[] {
   const [, ...rows] = lines('rows.tsv');
   return rows.map((line) => {
-    const [
-      id = '',
-      area = '',
-      testname = '',
-      release = '',
-      paraphrase = '',
-      ,
-      block = '',
-      image = '',
-      note = '',
-      in132,
-    ] = line.split('\t');
-    return { id, area, testname, release, paraphrase, block, image, note, in132: in132 === 'yes' };
+    const [id = '', area = '', testname = '', release = '', paraphrase = '', , block = '', image = '', note = ''] =
+      line.split('\t');
+    return {
+      id,
+      area,
+      testname,
+      release,
+      paraphrase,
+      block,
+      image,
+      note,
+      inRelease: Number(/^v1\.(\d+)/.exec(release)?.[1]) <= NEWEST_MINOR,
+    };
   });
 }
 

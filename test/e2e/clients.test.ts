@@ -10,7 +10,7 @@ import { kubectlOf, kubectlVersions } from './harness/kubectl.js';
 import { eventually } from './harness/wait.js';
 import { loudlySkipped } from './harness/report.js';
 
-const VERSIONS = kubectlVersions('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33');
+const VERSIONS = kubectlVersions('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33', '1.34', '1.35', '1.36');
 /** The oldest, the first to speak only WebSocket, and the newest. */
 const STREAMING = kubectlVersions('1.27', '1.30', '1.33');
 

@@ -30,7 +30,7 @@ export function kubectlVersions(...wanted: string[]): string[] {
   return fallback === undefined ? installed : [fallback];
 }
 
-/** What `kubectl` means in tests: the version that skein serves, if it is installed. */
+/** What `kubectl` means in tests: the version whose output they expect, if it is installed. */
 export const defaultKubectl: string | undefined = named('1.32') ?? named('1.33') ?? onPath;
 
 export interface KubectlOptions extends RunOptions {

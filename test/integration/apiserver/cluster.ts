@@ -30,7 +30,7 @@ import { kubectlOf, kubectlVersions } from '../../e2e/harness/kubectl.js';
 const kubectls = (...versions: string[]) =>
   kubectlVersions(...versions).map((version) => ({ version, path: kubectlOf(version) ?? '' }));
 
-export const ALL_KUBECTLS = kubectls('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33');
+export const ALL_KUBECTLS = kubectls('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33', '1.34', '1.35', '1.36');
 
 /** The oldest and the newest. */
 export const KUBECTLS = kubectls('1.27', '1.33');

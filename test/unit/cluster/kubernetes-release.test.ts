@@ -7,7 +7,7 @@ import type { Member } from '../../../src/p2p/membership-view.js';
 import { foundedRegistry, nextRegistry, type PeerRegistry } from '../../../src/store/replication/peer-registry.js';
 
 const member = (name: string, version: string, liveness = 'alive') =>
-  ({ name, liveness, attributes: { version } }) as unknown as Member;
+  ({ id: name, name, liveness, attributes: { version } }) as unknown as Member;
 const [OLD, NEW] = ['v1.32.3+skein', 'v1.36.4+skein'];
 const epoch = { n: 1, leader: 'a' };
 
@@ -36,6 +36,13 @@ describe('the Kubernetes release of a cluster', () => {
   it('waits for a registered peer that is switched off', () => {
     const registry = settled(released, { a: 36, b: 36 });
     assert.deepEqual(releaseState(registry, [member('a', NEW), member('b', NEW)]), { minor: 32, waitingFor: ['c'] });
+  });
+
+  it('does not name an upgraded peer that an older sequencer has not recorded', () => {
+    assert.deepEqual(releaseState(released, [member('a', NEW), member('b', OLD)]), {
+      minor: 32,
+      waitingFor: ['b', 'c'],
+    });
   });
 
   it('rises with the last peer, and stays while an upgraded one is away', () => {
