@@ -13,6 +13,18 @@ export interface Intended {
 
 export const INTENDED: readonly Intended[] = [
   {
+    why: 'New expressions may use the list extensions of CEL since 1.35.',
+    requests: /^scenario cel: .*\]\.(sort|sortBy|flatten|slice|reverse|distinct)\(|^scenario cel: .*lists\.range/,
+    kubernetes: /^422/,
+    skein: /^201/,
+  },
+  {
+    why: 'CEL that earlier releases of skein accepted stays valid: `cel.bind`, `sign` as a method, and constants that fail when they are evaluated.',
+    requests: /^scenario cel: compile (cel\.bind|quantity.*\.sign\(\)|u?int\(|string\(b|'%d'\.format)/,
+    kubernetes: /^422/,
+    skein: /^201/,
+  },
+  {
     why: 'Items of a list have their apiVersion and kind.',
     requests: /^scenario /,
     paths: /^\.items\[\d+\]\.(apiVersion|kind)$/,

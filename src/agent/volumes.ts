@@ -14,7 +14,7 @@ import { ExclusiveVolumes } from '../node/volumes/claims/exclusive-volumes.js';
 import { CsiPaths } from '../node/volumes/csi/csi-paths.js';
 import { CsiVolumes } from '../node/volumes/csi/csi-volumes.js';
 import { DriverRegistry } from '../node/volumes/csi/driver-registry.js';
-import { publishDrivers } from '../node/volumes/csi/node-object.js';
+import { publishDrivers, updatePeriodMsOf } from '../node/volumes/csi/node-object.js';
 import { hostPath } from '../node/volumes/host-path.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
 import { objectSource } from '../node/volumes/object-source.js';
@@ -81,7 +81,11 @@ export function createNodeVolumes(
   };
   const replicated = new ReplicatedVolumes({ ...known, request: nodeRequest(deps), sharedWriters }, nodeName, dataDir);
   const drivers = new DriverRegistry(
-    { ...deps, publish: (present) => publishDrivers(deps.client, nodeName, present) },
+    {
+      ...deps,
+      publish: (present) => publishDrivers(deps.client, nodeName, present),
+      updatePeriodMs: (name) => updatePeriodMsOf(deps.client, name),
+    },
     paths.registry,
   );
   const csi = new CsiVolumes(

@@ -14,6 +14,8 @@ export interface Credentials {
   readonly certificate?: {
     readonly commonName: string;
     readonly organizations: readonly string[];
+    /** Kubernetes' own attribute of the subject. */
+    readonly uid?: string;
     /** SHA-256 of the certificate, hexadecimal; names the credential in the user's `extra`. */
     readonly fingerprint?: string;
     /** When it ends, in milliseconds since the epoch. */
@@ -48,6 +50,7 @@ export interface TokenAuthenticator {
 export type TokenVerdict =
   ({ readonly authenticated: true } & TokenAnswer) | { readonly authenticated: false; readonly error: string };
 
+const UID_ATTRIBUTE = '1.3.6.1.4.1.57683.2';
 const NOT_MINE = 'invalid bearer token';
 
 const withAuthenticated = (user: UserInfo): UserInfo =>
@@ -63,10 +66,11 @@ export class Authenticator {
   /** Throws a 401 for a token that nobody recognises. The certificate wins over the token, as upstream's union does. */
   async authenticate({ certificate, bearerToken }: Credentials): Promise<UserInfo> {
     if (certificate !== undefined && certificate.commonName !== '') {
-      const { commonName, organizations, fingerprint, peer } = certificate;
+      const { commonName, organizations, uid, fingerprint, peer } = certificate;
       if (peer !== undefined && this.isRevoked(peer)) throw unauthorized();
       return withAuthenticated({
         name: commonName,
+        ...(uid ? { uid } : {}),
         groups: organizations,
         ...(fingerprint === undefined
           ? {}
@@ -103,15 +107,17 @@ const listOf = (value: string | string[] | undefined): string[] =>
 
 /** The subject of a verified peer certificate. Node gives an attribute that occurs more than once as an array. */
 export function subjectOf(certificate: PeerCertificate | undefined): Credentials['certificate'] {
-  const subject = certificate?.subject as { CN?: string | string[]; O?: string | string[] } | undefined;
-  const commonName = listOf(subject?.CN)[0];
+  const subject = certificate?.subject as Record<string, string | string[]> | undefined;
+  const commonName = listOf(subject?.['CN'])[0];
+  const uid = subject?.[UID_ATTRIBUTE];
   if (commonName === undefined) return undefined;
   const fingerprint = certificate?.fingerprint256?.replaceAll(':', '').toLowerCase();
   const peer = peerIn(certificate?.subjectaltname);
   const expiresMs = Date.parse(certificate?.valid_to ?? '');
   return {
     commonName,
-    organizations: listOf(subject?.O),
+    organizations: listOf(subject?.['O']),
+    ...(typeof uid === 'string' ? { uid } : {}),
     ...(fingerprint ? { fingerprint } : {}),
     ...(Number.isNaN(expiresMs) ? {} : { expiresMs }),
     ...(peer === undefined ? {} : { peer }),

@@ -16,6 +16,8 @@ const VERBS: Readonly<Record<string, string>> = {
   PATCH: 'patch',
   DELETE: 'delete',
 };
+/** Parts of `nodes/proxy` that can be granted by themselves. */
+const WITHIN_PROXY = new Set(['pods', 'configz', 'healthz']);
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 
 /** True: go on. False: nobody knows the caller. A text: the caller may not. */
@@ -58,8 +60,10 @@ export function kubeletAuthorization({ authenticator, authorizer }: KubeletAcces
     if (!user || user.name === ANONYMOUS_USER) return false;
     if (user.groups.includes(MASTERS_GROUP) || hasPeerCertificate(request, user)) return true;
     const verb = VERBS[request.method ?? ''] ?? 'get';
-    const about = { group: '', version: 'v1', resource: 'nodes', subresource, namespace: '', name: nodeName };
-    if (authorizer.authorize({ user, verb, ...about }).decision === 'allow') return true;
-    return `Forbidden (user=${user.name}, verb=${verb}, resource=nodes, subresource(s)=[${subresource}])\n`;
+    const about = { group: '', version: 'v1', resource: 'nodes', namespace: '', name: nodeName };
+    const any = WITHIN_PROXY.has(subresource) ? [subresource, 'proxy'] : [subresource];
+    if (any.some((one) => authorizer.authorize({ user, verb, ...about, subresource: one }).decision === 'allow'))
+      return true;
+    return `Forbidden (user=${user.name}, verb=${verb}, resource=nodes, subresource(s)=[${any.join(' ')}])\n`;
   };
 }

@@ -67,6 +67,11 @@ export class TokenRequests {
     checkPlace(request, namespace, name);
     const account = lookups.get('', 'serviceaccounts', namespace, name);
     if (!account) throw notFound(SERVICE_ACCOUNTS, name);
+    const meant = request.metadata?.uid;
+    if (meant && meant !== account.metadata.uid) {
+      const why = `the UID in the token request (${meant}) does not match the UID of the service account (${account.metadata.uid ?? ''})`;
+      throw conflict({ group: 'authentication.k8s.io', resource: 'TokenRequest' }, name, why);
+    }
     const spec = request.spec ?? {};
     const audiences = spec.audiences?.length ? spec.audiences : [...this.options.audiences];
     const asked = spec.expirationSeconds ?? DEFAULT_SECONDS;

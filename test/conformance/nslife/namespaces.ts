@@ -34,7 +34,29 @@ async function removes(t: Context, plural: string, object: Json, isReady: (objec
   assert.deepEqual(await objects.names(), []);
 }
 
+/** While a pod is left, what could protect others from it stays. */
+async function podsFirst(t: Context): Promise<void> {
+  t.needsControllers();
+  const name = await t.namespace('nslife');
+  const [namespaces, pods, maps] = [t.core('namespaces'), t.core('pods', name), t.core('configmaps', name)];
+  await pods.create({ metadata: { name: 'held', finalizers: ['conformance.example.com/held'] }, spec: podSpec() });
+  await maps.create({ metadata: { name: 'later' } });
+  await namespaces.delete(name);
+  try {
+    await eventually('the namespace to wait for its pod', async () => {
+      const { conditions = [] } = (await namespaces.get(name)).status;
+      return conditions.some(({ type, status }: Json) => type === 'NamespaceContentRemaining' && status === 'True');
+    });
+    assert.ok((await pods.get('held')).metadata.deletionTimestamp);
+    assert.equal((await maps.get('later')).metadata.deletionTimestamp, undefined);
+  } finally {
+    await pods.patch('held', { metadata: { finalizers: null } });
+  }
+  await eventually('the namespace to be gone', async () => !(await namespaces.exists(name)), 60_000);
+}
+
 export const rows: Rows = {
+  'ns-ordered-delete': podsFirst,
   'ns-finalizer': finalizer,
   'ns-delete-services': (t) =>
     removes(t, 'services', { metadata: { name: 'test-service' }, spec: { ports: [{ port: 80 }] } }, () => true),

@@ -41,21 +41,23 @@ export class TestDriver {
   readonly calls: { readonly method: Method; readonly request: Request }[] = [];
   /** Called before anything is done; what it throws is the answer. */
   fail: ((method: Method) => void) | undefined;
+  maxVolumes: number;
   private readonly servers: Server[] = [];
   private readonly registration: string;
   private readonly endpoint: string;
 
   constructor(private readonly options: DriverOptions) {
+    this.maxVolumes = options.maxVolumes ?? 0;
     this.registration = join(options.kubeletDir, 'plugins_registry', `${options.name}-reg.sock`);
     this.endpoint = join(options.kubeletDir, 'plugins', options.name, 'csi.sock');
   }
 
   async start(): Promise<void> {
-    const { name, nodeId, maxVolumes = 0, topology } = this.options;
+    const { name, nodeId, topology } = this.options;
     await this.listen(this.endpoint, {
       nodeInfo: () => ({
         nodeId,
-        maxVolumesPerNode: maxVolumes,
+        maxVolumesPerNode: this.maxVolumes,
         ...(topology ? { accessibleTopology: { segments: topology } } : {}),
       }),
       capabilities: () => ({ capabilities: [1, 2, 3].map((mode) => ({ rpc: { mode } })) }),

@@ -21,9 +21,10 @@ import type { CSIDriver, CSINode, VolumeAttachment } from '../../../src/api/type
 import { CsiPaths } from '../../../src/node/volumes/csi/csi-paths.js';
 import { CsiVolumes } from '../../../src/node/volumes/csi/csi-volumes.js';
 import { DriverRegistry } from '../../../src/node/volumes/csi/driver-registry.js';
-import { publishDrivers } from '../../../src/node/volumes/csi/node-object.js';
+import { publishDrivers, updatePeriodMsOf } from '../../../src/node/volumes/csi/node-object.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { objectSource } from '../../../src/node/volumes/object-source.js';
+import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { eventually } from '../../e2e/harness/wait.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
@@ -221,9 +222,45 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     await publishDrivers(
       client,
       'n1',
-      registry.drivers().map((one) => ({ ...one, maxVolumes: 9 })),
+      registry.drivers().map((one) => ({ ...one, nodeId: 'other', maxVolumes: 9 })),
     );
     assert.deepEqual(counts, [[], [9]]);
+  });
+
+  it('is asked for its volume limit again as often as its CSIDriver says', async () => {
+    await registry.stop();
+    await client.patch(CSIDRIVERS, '', DRIVER, 'merge', { spec: { nodeAllocatableUpdatePeriodSeconds: 60 } });
+    const clock = new ManualClock(systemClock.nowMs());
+    const periodic = new DriverRegistry(
+      {
+        ...deps,
+        clock,
+        publish: (drivers) => publishDrivers(client, 'n1', drivers),
+        updatePeriodMs: (name) => updatePeriodMsOf(client, name),
+      },
+      paths().registry,
+    );
+    const limitAfter = async (ms: number) => {
+      await clock.advance(ms);
+      await periodic.look();
+      return (await client.get<CSINode>(CSINODES, '', 'n1')).spec.drivers[0]?.allocatable?.count;
+    };
+    await limitAfter(0);
+    driver.maxVolumes = 3;
+    assert.deepEqual([await limitAfter(30_000), await limitAfter(30_000)], [7, 3]);
+  });
+
+  it('gets tokens among the secrets when it asks for that', async () => {
+    const spec = {
+      volumeLifecycleModes: ['Ephemeral'],
+      tokenRequests: [{ audience: 'vault' }],
+      serviceAccountTokenInSecrets: true,
+    };
+    await client.patch(CSIDRIVERS, '', DRIVER, 'merge', { spec });
+    await createVolumes().publishInline(pod('a'), { name: 'scratch', csi: { driver: DRIVER } }, directory);
+    const { secrets, volumeContext } = asked('publish');
+    assert.match(JSON.stringify(secrets), /serviceAccount\.tokens.*a token/);
+    assert.doesNotMatch(JSON.stringify(volumeContext), /a token/);
   });
 
   it('says why a pod waits: no driver, not attached, or a mode that the driver does not have', async () => {

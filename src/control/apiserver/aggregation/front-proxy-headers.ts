@@ -4,6 +4,7 @@ import type { UserInfo } from '../../../security/authn/user.js';
 
 /** What says so at kube-apiserver, and what an aggregated server reads of it in `extension-apiserver-authentication`. */
 export const USERNAME_HEADER = 'X-Remote-User';
+export const UID_HEADER = 'X-Remote-Uid';
 export const GROUP_HEADER = 'X-Remote-Group';
 export const EXTRA_PREFIX = 'X-Remote-Extra-';
 
@@ -24,8 +25,9 @@ const escapedName = (key: string): string =>
     .join('');
 
 /** Throws (a TypeError, when they are sent) for names with control characters. */
-export function frontProxyHeaders({ name, groups, extra = {} }: UserInfo): OutgoingHttpHeaders {
+export function frontProxyHeaders({ name, uid, groups, extra = {} }: UserInfo): OutgoingHttpHeaders {
   const headers: OutgoingHttpHeaders = { [USERNAME_HEADER]: bytesOf(name) };
+  if (uid) headers[UID_HEADER] = bytesOf(uid);
   if (groups.length > 0) headers[GROUP_HEADER] = groups.map(bytesOf);
   for (const [key, values] of Object.entries(extra)) headers[EXTRA_PREFIX + escapedName(key)] = values.map(bytesOf);
   return headers;

@@ -27,6 +27,8 @@ export interface AuditedRequest {
   readonly attributes: AuthorizationAttributes;
   /** Who asked, when they ask in another's name. */
   readonly impersonator?: UserInfo;
+  /** The verb that allowed a constrained impersonation. */
+  readonly constraint?: string | undefined;
   readonly annotations: Readonly<Record<string, string>>;
 }
 
@@ -120,7 +122,7 @@ class AuditTrail {
 
   stage(stage: AuditStage): void {
     if (this.decision.omitStages.has(stage)) return;
-    const { request, response, auditId, receivedMs, attributes, impersonator, annotations } = this.audited;
+    const { request, response, auditId, receivedMs, attributes, impersonator, constraint, annotations } = this.audited;
     const reference = objectReference(attributes);
     const userAgent = request.headers['user-agent'];
     const { status, message, reason } = this.failure ?? {};
@@ -135,6 +137,7 @@ class AuditTrail {
       verb: attributes.verb,
       user: auditUser(impersonator ?? attributes.user),
       ...(impersonator ? { impersonatedUser: auditUser(attributes.user) } : {}),
+      ...(constraint ? { authenticationMetadata: { impersonationConstraint: constraint } } : {}),
       sourceIPs: this.sources,
       ...(userAgent === undefined ? {} : { userAgent }),
       ...(reference ? { objectRef: reference } : {}),

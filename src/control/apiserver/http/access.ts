@@ -79,6 +79,24 @@ export const decisionAnnotations = ({ decision, reason }: AuthorizationDecision)
   'authorization.k8s.io/reason': reason,
 });
 
+const POD_STREAMS = new Set(['exec', 'attach', 'portforward']);
+
+/**
+ * The decision, and what it was about. A WebSocket into a pod is opened with GET, but does what a POST does: it needs `create` too,
+ * so that read-only roles with wildcards run no commands.
+ */
+export function decide(
+  authorizer: Authorizer,
+  attributes: AuthorizationAttributes,
+): { attributes: AuthorizationAttributes; decision: AuthorizationDecision } {
+  const decision = authorizer.authorize(attributes);
+  const { verb, group, resource, subresource } = attributes;
+  const isStream = POD_STREAMS.has(subresource) && verb === 'get' && resource === 'pods' && group === '';
+  if (!isStream || decision.decision !== 'allow') return { attributes, decision };
+  const creating = decide(authorizer, { ...attributes, verb: 'create' });
+  return creating.decision.decision === 'allow' ? { attributes, decision } : creating;
+}
+
 /** Throws a 403 unless the request is allowed. */
 export function requireAllowed(authorizer: Authorizer, attributes: AuthorizationAttributes): void {
   const { decision, reason } = authorizer.authorize(attributes);

@@ -1,15 +1,18 @@
 /**
  * Acting as somebody else: the `Impersonate-User`, `-Group`, `-Uid` and `-Extra-*` headers (`kubectl --as`). Whoever sends them
- * must be allowed to impersonate each of the named users, groups, uids and extras; the request then counts as theirs.
+ * must be allowed to impersonate each of the named users, groups, uids and extras, for all requests or for this one; the request
+ * then counts as theirs.
  */
-import { ApiError } from '../../../api/errors.js';
+import { ApiError, isForbidden } from '../../../api/errors.js';
 import {
   ANONYMOUS_USER,
   AUTHENTICATED_GROUP,
+  NODES_GROUP,
   UNAUTHENTICATED_GROUP,
   type UserInfo,
 } from '../../../security/authn/user.js';
-import type { Authorizer } from '../../../security/authz/authorizer.js';
+import type { AuthorizationAttributes, Authorizer } from '../../../security/authz/authorizer.js';
+import { impersonationMode, type ImpersonationMode } from '../../../security/authz/constrained-impersonation.js';
 import { requireAllowed } from './access.js';
 import type { ApiRequest } from './messages.js';
 
@@ -97,21 +100,44 @@ function groupsOf({ name, groups }: Wanted): readonly string[] {
   return [...all, name === ANONYMOUS_USER ? UNAUTHENTICATED_GROUP : AUTHENTICATED_GROUP];
 }
 
+/** Undefined when the verb `impersonate` allows it. Where nothing does, the refusal names that verb. */
+function constraintOf(
+  asked: AuthorizationAttributes,
+  wanted: Wanted,
+  authorizer: Authorizer,
+): ImpersonationMode | undefined {
+  try {
+    requirePermitted(asked.user, wanted, authorizer);
+    return undefined;
+  } catch (error) {
+    const mode = isForbidden(error) ? impersonationMode(authorizer, asked, wanted) : undefined;
+    if (mode === undefined) throw error;
+    return mode;
+  }
+}
+
+export interface Acting {
+  readonly user: UserInfo;
+  /** The verb that allowed a constrained impersonation. */
+  readonly constraint?: string;
+}
+
 /**
- * Who the request counts as: `user` itself unless it impersonates. The headers are taken out, so that nothing behind acts on
+ * Who the request counts as: the user who `asked` unless it impersonates. The headers are taken out, so that nothing behind acts on
  * them again. Throws a 403 for what the user may not, and a 500 for headers that name nobody, as upstream.
  */
-export function actingUser(request: ApiRequest, user: UserInfo, authorizer: Authorizer): UserInfo {
-  if (!isImpersonating(request)) return user;
+export function actingUser(request: ApiRequest, asked: AuthorizationAttributes, authorizer: Authorizer): Acting {
+  if (!isImpersonating(request)) return { user: asked.user };
   const wanted = wantedBy(request);
   for (const name of Object.keys(request.headers)) if (name.startsWith(PREFIX)) delete request.headers[name];
-  if (wanted === undefined) return user;
-  requirePermitted(user, wanted, authorizer);
+  if (wanted === undefined) return { user: asked.user };
+  const mode = constraintOf(asked, wanted, authorizer);
   const { name, uid, extra } = wanted;
-  return {
+  const user = {
     name,
-    groups: groupsOf(wanted),
+    groups: groupsOf(mode?.endsWith('-node') ? { ...wanted, groups: [NODES_GROUP] } : wanted),
     ...(uid === '' ? {} : { uid }),
     ...(Object.keys(extra).length === 0 ? {} : { extra }),
   };
+  return { user, ...(mode ? { constraint: `impersonate:${mode}` } : {}) };
 }

@@ -68,6 +68,15 @@ const PATCH_KINDS: Readonly<Record<string, PatchKind>> = {
 
 /** What upstream says of built-in kinds whose time is over. */
 const DEPRECATED: Readonly<Record<string, string>> = { ComponentStatus: 'v1 ComponentStatus is deprecated in v1.19+' };
+/** Not said while the cluster serves an earlier release. */
+const DEPRECATED_SINCE_33: Readonly<Record<string, string>> = {
+  Endpoints: 'v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice',
+};
+
+const deprecationOf = ({ rules, group, kind, features }: ResourceInfo): string | undefined =>
+  group !== ''
+    ? rules?.deprecation
+    : (DEPRECATED[kind] ?? (features.minor >= 33 ? DEPRECATED_SINCE_33[kind] : undefined));
 
 function fieldValidationOf(query: URLSearchParams): FieldValidation {
   const value = query.get('fieldValidation') ?? '';
@@ -131,7 +140,7 @@ export class ResourceHandler {
 
   async handle(call: ResourceRequest): Promise<void> {
     const { verb, info } = call;
-    const deprecation = info.rules?.deprecation ?? (info.group === '' ? DEPRECATED[info.kind] : undefined);
+    const deprecation = deprecationOf(info);
     if (deprecation !== undefined) call.response.setHeader('Warning', warningHeader(deprecation));
     switch (verb) {
       case 'get':

@@ -32,7 +32,7 @@ import { ObjectReads } from '../reads/object-reads.js';
 import { METRICS_GROUP } from '../resourcemetrics/kinds.js';
 import type { ResourceMetrics } from '../resourcemetrics/resource-metrics.js';
 import { unknownPath } from '../unknown-path.js';
-import { attributesOf, decisionAnnotations, refusal, type Target } from './access.js';
+import { attributesOf, decide, decisionAnnotations, refusal, type Target } from './access.js';
 import { actingUser } from './impersonation.js';
 import { connectionOf, dropBody, sendGoAway } from './exchange.js';
 import { CrossOrigin } from './cross-origin.js';
@@ -422,8 +422,7 @@ export class ApiServer implements Service {
     if (resourceMetrics && path.group === METRICS_GROUP) await resourceMetrics.handle(call);
     else if (verb === 'create' && isReview(info))
       await handleReview(call, this.deps.authorizer, this.deps.authenticator);
-    else if (serviceAccounts && isTokenRequest(call))
-      await handleTokenRequest(call, serviceAccounts, this.deps.registry, this.deps.admission);
+    else if (serviceAccounts && isTokenRequest(call)) await handleTokenRequest(call, serviceAccounts, this.deps);
     else await this.resources.handle(call);
   }
 
@@ -536,22 +535,22 @@ export class ApiServer implements Service {
     }
     if (requester.name === ANONYMOUS_USER) sendGoAway(request);
     if (path && !verb) throw methodNotAllowed();
-    const user = actingUser(request, requester, authorizer);
     const { pathname, searchParams } = url;
     const routes = path || !extension ? [] : routesAt(extension.routes, pathname);
     const route = routes.find(({ methods }) => methods.includes(method));
-    const attributes =
+    const asked =
       typeof route?.access === 'function'
-        ? attributesOf(user, route.access(url), { pathname, method })
-        : attributesOf(user, target, { pathname, method, fieldSelector: searchParams.get('fieldSelector') });
-    const decision = authorizer.authorize(attributes);
+        ? attributesOf(requester, route.access(url), { pathname, method })
+        : attributesOf(requester, target, { pathname, method, fieldSelector: searchParams.get('fieldSelector') });
+    const { user, constraint } = actingUser(request, asked, authorizer);
+    const { attributes, decision } = decide(authorizer, user === requester ? asked : { ...asked, user });
     audit?.follow({
       request,
       response,
       auditId,
       receivedMs,
       attributes,
-      ...(user === requester ? {} : { impersonator: requester }),
+      ...(user === requester ? {} : { impersonator: requester, constraint }),
       annotations: decisionAnnotations(decision),
     });
     if (decision.decision !== 'allow') throw refusal(attributes, decision.reason);

@@ -6,6 +6,8 @@ import type { KubeObject } from '../../../api/object.js';
 import type { KindInfo, KindRegistry } from '../../../api/schema/registry.js';
 import type { TokenRequest } from '../../../api/types/authentication-v1.js';
 import { restrictNodeToken } from '../../../security/admission/node-restriction.js';
+import { restrictNodeAudiences } from '../../../security/admission/node-token-audiences.js';
+import type { Authorizer } from '../../../security/authz/authorizer.js';
 import type { ServiceAccounts } from '../../../security/serviceaccounts/service-accounts.js';
 import { addAuditAnnotations } from '../audit/annotations.js';
 import { bodySubject, type AdmissionSubject } from '../webhooks/review.js';
@@ -31,12 +33,17 @@ function subjectOf({ path, query, user }: ResourceRequest, kind: KindInfo, objec
   });
 }
 
+interface TokenRequestDeps {
+  readonly registry: KindRegistry;
+  readonly authorizer: Authorizer;
+  readonly admission?: Pick<WebhookStage, 'admit'>;
+}
+
 /** Throws `ApiError`. */
 export async function handleTokenRequest(
   call: ResourceRequest,
   accounts: ServiceAccounts,
-  registry: KindRegistry,
-  admission: Pick<WebhookStage, 'admit'> | undefined,
+  { registry, admission, authorizer }: TokenRequestDeps,
 ): Promise<void> {
   const { request, response, path, query, user, body } = call;
   const { format } = negotiate(request.headers.accept, { tables: false });
@@ -53,6 +60,7 @@ export async function handleTokenRequest(
   if (admitted) addAuditAnnotations(response, admitted.annotations);
   const asked = (admitted?.object ?? object) as unknown as TokenRequest;
   restrictNodeToken(user, path.name, asked, (pod) => accounts.lookups.get('', 'pods', path.namespace, pod));
+  restrictNodeAudiences({ lookups: accounts.lookups, authorizer }, user, path, asked);
   const answer = await accounts.requests.create(path.namespace, path.name, asked);
   await sendObject(request, response, 201, answer.object, format, {
     warnings: [...(admitted?.warnings ?? []), ...answer.warnings],

@@ -23,6 +23,7 @@ const FRONT_PROXY_CA = 'requestheader-client-ca-file';
 const FIXED: Readonly<Record<string, string>> = {
   'requestheader-allowed-names': '["front-proxy-client"]',
   'requestheader-username-headers': '["X-Remote-User"]',
+  'requestheader-uid-headers': '["X-Remote-Uid"]',
   'requestheader-group-headers': '["X-Remote-Group"]',
   'requestheader-extra-headers-prefix': '["X-Remote-Extra-"]',
 };

@@ -62,6 +62,10 @@ const SUBRESOURCES: ReadonlyMap<string, string> = new Map([
   ['metrics', 'metrics'],
   ['logs', 'log'],
   ['spec', 'spec'],
+  ['pods', 'pods'],
+  ['runningpods', 'pods'],
+  ['configz', 'configz'],
+  ['healthz', 'healthz'],
 ]);
 const PROXY = 'proxy';
 const subresourceOf = ({ pathname }: URL) => SUBRESOURCES.get(pathname.split('/', 2)[1] ?? '') ?? PROXY;

@@ -199,13 +199,16 @@ export class CsiVolumes {
         const request = { ...common, stagingTargetPath: staging, secrets, volumeContext: volume.attributes };
         await callDriver(clock, driver.endpoint, METHODS.stage, request);
       }
-      const context = { ...podContext(pod, volume, declared), ...(await this.podTokens(pod, declared)) };
+      const tokens = await this.podTokens(pod, declared);
+      // Drivers log the context, but not the secrets.
+      const areSecret = declared?.spec.serviceAccountTokenInSecrets === true;
+      const context = { ...podContext(pod, volume, declared), ...(areSecret ? {} : tokens) };
       await callDriver(clock, driver.endpoint, METHODS.publish, {
         ...common,
         ...(stages ? { stagingTargetPath: staging } : {}),
         targetPath: target,
         readonly: isReadOnly,
-        secrets: await this.secret(volume.secrets.publish),
+        secrets: { ...(await this.secret(volume.secrets.publish)), ...(areSecret ? tokens : {}) },
         volumeContext: { ...volume.attributes, ...context },
       });
     }

@@ -29,6 +29,8 @@ export interface DriverRegistryDeps {
   readonly log: Logger;
   /** Tells the cluster what drivers there are. Throws what is wrong, and is asked again. */
   readonly publish: (drivers: readonly CsiDriver[]) => Promise<void>;
+  /** How often a driver wants to be asked again how many volumes the node can have; undefined for never. */
+  readonly updatePeriodMs?: (driver: string) => Promise<number | undefined>;
 }
 
 const LOOK_MS = 1_000;
@@ -36,6 +38,8 @@ const LOOK_MS = 1_000;
 const UNTOLD_MS = 10_000;
 /** A driver that did not answer is asked again after so long. */
 const RETRY_MS = 5_000;
+/** The shortest period that a CSIDriver can ask for. */
+const PERIODS_MS = 10_000;
 const CALL_MS = 10_000;
 const RPC = { stage: 1, stats: 2, expand: 3, multiWriter: 5, group: 6 } as const;
 
@@ -44,6 +48,8 @@ interface Known {
   readonly identity: string;
   readonly driver: CsiDriver | undefined;
   readonly againMs: number;
+  /** When the driver last described the node. */
+  readonly askedMs: number;
 }
 
 export class DriverRegistry implements Service {
@@ -57,6 +63,7 @@ export class DriverRegistry implements Service {
   /** Something happened in the directory since the last look. */
   private isNews = true;
   private lookedMs = 0;
+  private periodsReadMs = -Infinity;
 
   constructor(
     private readonly deps: DriverRegistryDeps,
@@ -119,12 +126,33 @@ export class DriverRegistry implements Service {
     for (const [path, identity] of present) {
       const known = this.sockets.get(path);
       if (known?.identity === identity && (known.driver || now < known.againMs)) continue;
-      this.sockets.set(path, { identity, driver: await this.ask(path), againMs: now + RETRY_MS });
+      this.sockets.set(path, { identity, driver: await this.ask(path), againMs: now + RETRY_MS, askedMs: now });
     }
+    await this.updateLimits(now);
     const state = JSON.stringify(this.drivers());
     if (state === this.published) return;
     await this.deps.publish(this.drivers());
     this.published = state;
+  }
+
+  /** A failure keeps the last limit. */
+  private async updateLimits(now: number): Promise<void> {
+    if (now - this.periodsReadMs < PERIODS_MS) return;
+    this.periodsReadMs = now;
+    for (const [path, known] of this.sockets) {
+      const { driver, askedMs } = known;
+      if (driver === undefined || askedMs === now) continue;
+      try {
+        if (now - askedMs < ((await this.deps.updatePeriodMs?.(driver.name)) ?? Infinity)) continue;
+        const { maxVolumes } = await this.describe(driver.name, driver.endpoint);
+        this.sockets.set(path, { ...known, driver: { ...driver, maxVolumes }, askedMs: now });
+      } catch (error) {
+        this.deps.log.warn("cannot update a CSI driver's volume limit", {
+          driver: driver.name,
+          error: errorText(error),
+        });
+      }
+    }
   }
 
   private async present(): Promise<Map<string, string>> {

@@ -4,10 +4,10 @@
  */
 import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { CSINODES, NODES } from '../../../api/resource.js';
+import { CSIDRIVERS, CSINODES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
-import type { CSINode, CSINodeDriver } from '../../../api/types/storage-v1.js';
-import type { Client } from '../../../client/client.js';
+import type { CSIDriver, CSINode, CSINodeDriver } from '../../../api/types/storage-v1.js';
+import { servesFeature, type Client } from '../../../client/client.js';
 import type { CsiDriver } from './driver-registry.js';
 
 const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
@@ -31,8 +31,12 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
   if (present) {
     const listed = (present.spec.drivers ?? []).map((one) => ({ ...one, topologyKeys: one.topologyKeys ?? [] }));
     if (sameJson(listed, wanted)) return;
-    // The API lets no entry change: that of a driver which says something else now goes first.
-    const kept = listed.filter((one) => wanted.every((other) => other.name !== one.name || sameJson(other, one)));
+    // The API lets only the limit of an entry change: that of a driver which says something else now goes first.
+    const fixed = (one: object) =>
+      servesFeature(client, 'MutableCSINodeAllocatableCount') ? { ...one, allocatable: {} } : one;
+    const kept = listed.filter((one) =>
+      wanted.every((other) => other.name !== one.name || sameJson(fixed(other), fixed(one))),
+    );
     const cleared =
       kept.length < listed.length
         ? await client.update<CSINode>(CSINODES, { ...present, spec: { drivers: kept } })
@@ -53,6 +57,13 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
     if (!isAlreadyExists(error)) throw error;
     await publishDrivers(client, nodeName, drivers);
   }
+}
+
+/** A driver's `nodeAllocatableUpdatePeriodSeconds`, in milliseconds. */
+export async function updatePeriodMsOf(client: Client, driver: string): Promise<number | undefined> {
+  const { items } = await client.list<CSIDriver>(CSIDRIVERS, { resourceVersion: '0' });
+  const seconds = items.find(({ metadata }) => metadata.name === driver)?.spec.nodeAllocatableUpdatePeriodSeconds;
+  return seconds === undefined ? undefined : Number(seconds) * 1000;
 }
 
 /** An attached volume is not detached from a node that says so. Calls must not overlap. */

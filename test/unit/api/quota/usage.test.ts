@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { toQuantityMap } from '../../../../src/api/quota/amounts.js';
 import { podLimits, podRequests } from '../../../../src/api/quota/pod-resources.js';
-import { podIsInScope } from '../../../../src/api/quota/scopes.js';
+import { claimIsInScope, podIsInScope } from '../../../../src/api/quota/scopes.js';
 import { evaluatorOf } from '../../../../src/api/quota/usage.js';
 import type { PersistentVolumeClaim, Pod, PodSpec, Service } from '../../../../src/api/types/core-v1.js';
 
@@ -119,5 +119,19 @@ describe('usage of quotas', () => {
       assert.equal(podIsInScope(scope, pod('high')), named, operator);
       assert.equal(podIsInScope(scope, pod()), unnamed, operator);
     }
+  });
+});
+
+describe('the quota scope VolumeAttributesClass', () => {
+  it('has a claim that asks for the class, has it, or is being changed to it', () => {
+    const isIn = (operator: 'In' | 'DoesNotExist', claim: object) =>
+      claimIsInScope({ scopeName: 'VolumeAttributesClass', operator, values: ['fast'] }, { metadata: {}, ...claim });
+    assert.ok(isIn('In', { spec: { volumeAttributesClassName: 'fast' } }));
+    assert.ok(
+      isIn('In', { spec: { volumeAttributesClassName: 'slow' }, status: { currentVolumeAttributesClassName: 'fast' } }),
+    );
+    assert.ok(isIn('In', { status: { modifyVolumeStatus: { targetVolumeAttributesClassName: 'fast' } } }));
+    assert.ok(!isIn('In', { spec: { volumeAttributesClassName: 'slow' } }) && !isIn('In', {}));
+    assert.ok(isIn('DoesNotExist', {}));
   });
 });

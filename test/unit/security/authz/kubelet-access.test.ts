@@ -19,11 +19,11 @@ const authenticator = new Authenticator([
   },
 ]);
 
-/** `prom` may get `nodes/metrics` of `n1`, and nobody anything else. */
+/** `prom` may get `nodes/metrics` of `n1`, `lister` its `nodes/pods`, `root` its `nodes/proxy`, and nobody anything else. */
+const ALLOWED = ['prom,get,nodes,metrics,n1', 'lister,get,nodes,pods,n1', 'root,get,nodes,proxy,n1'];
 const authorizer: Authorizer = {
   authorize: ({ user, verb, resource, subresource, name }) => ({
-    decision:
-      [user.name, verb, resource, subresource, name].join() === 'prom,get,nodes,metrics,n1' ? 'allow' : 'no-opinion',
+    decision: ALLOWED.includes([user.name, verb, resource, subresource, name].join()) ? 'allow' : 'no-opinion',
     reason: '',
   }),
 };
@@ -85,6 +85,14 @@ describe('access to a kubelet', () => {
     for (const target of ['/metrics/../exec/ns/pod/c?command=sh', '/metrics/ns/pod/c']) {
       assert.equal(await status(target, [PROM, UPGRADE]), 403, target);
     }
+  });
+
+  it('is given to the pods by nodes/pods, which allows no exec, or by nodes/proxy', async () => {
+    const as = (commonName: string) => ca.issueClient({ commonName, organizations: [] });
+    assert.equal(await status('/pods', [], await as('lister')), 200);
+    assert.equal(await status('/pods', [], await as('root')), 200);
+    assert.equal(await status('/configz', [], await as('lister')), 403);
+    assert.equal(await status('/pods/../exec/ns/pod/c?command=sh', [UPGRADE], await as('lister')), 403);
   });
 
   it('ends only the request that is malformed, or whose handler throws', async () => {

@@ -42,6 +42,17 @@ describe('Deployment controller', () => {
   });
   afterEach(() => h.stop());
 
+  it('counts terminating pods until they are gone', async () => {
+    await h.client.create(DEPLOYMENTS, deployment(3));
+    await runAll(h);
+    await patchSpec(h, { replicas: 1 });
+    await h.clock.advance(5_000);
+    assert.deepEqual([(await live(h)).status?.replicas, (await live(h)).status?.terminatingReplicas], [1, 2]);
+    await endTerminating(h);
+    await h.clock.advance(5_000);
+    assert.equal((await live(h)).status?.terminatingReplicas, 0);
+  });
+
   it('rolls out a first ReplicaSet and says so in status, annotations and events', async () => {
     await h.client.create(DEPLOYMENTS, deployment(3));
     await runAll(h);

@@ -133,7 +133,8 @@ describe('Job controller', () => {
     await h.clock.advance(100);
     const resumed = await jobNamed(h);
     assert.deepEqual(conditionsOf(resumed), ['Suspended=False JobResumed: Job resumed']);
-    assert.notEqual(resumed.status?.startTime, suspended.status?.startTime);
+    assert.equal(suspended.status?.startTime, undefined);
+    assert.ok(resumed.status?.startTime);
     assert.equal(activePodsOf(h).length, 2);
   });
 

@@ -2,12 +2,18 @@ import assert from 'node:assert/strict';
 import type { MetricSpec } from '../../../../../src/api/types/autoscaling-v2.js';
 import { goDurationMs, MetricsReader } from '../../../../../src/control/controllers/podautoscaler/metrics-reader.js';
 import { groupPods } from '../../../../../src/control/controllers/podautoscaler/pod-groups.js';
-import { Proposals } from '../../../../../src/control/controllers/podautoscaler/proposals.js';
+import { type Workload, Proposals } from '../../../../../src/control/controllers/podautoscaler/proposals.js';
 import { FakeMetrics, iso, NOW, podOf, type PodState } from './fixtures.js';
 
 const OPTIONS = { tolerance: 0.1, cpuInitializationMs: 120_000, initialReadinessMs: 10_000 };
 
-function propose(metrics: FakeMetrics, spec: MetricSpec, pods: readonly PodState[], wanted = pods.length) {
+function propose(
+  metrics: FakeMetrics,
+  spec: MetricSpec,
+  pods: readonly PodState[],
+  wanted = pods.length,
+  behavior: Workload['behavior'] = {},
+) {
   const proposals = new Proposals({
     reader: new MetricsReader(metrics),
     nowMs: () => NOW,
@@ -15,7 +21,14 @@ function propose(metrics: FakeMetrics, spec: MetricSpec, pods: readonly PodState
     options: OPTIONS,
   });
   const selected = pods.map((state, i) => podOf(`p${i}`, { request: 1_000, ...state }));
-  return proposals.of(spec, { namespace: 'ns', selector: 'app=web', pods: selected, wanted, present: wanted });
+  return proposals.of(spec, {
+    namespace: 'ns',
+    selector: 'app=web',
+    pods: selected,
+    wanted,
+    present: wanted,
+    behavior,
+  });
 }
 
 const cpu = (averageUtilization: number): MetricSpec => ({
@@ -260,6 +273,17 @@ const TOTALS: readonly (Omit<Case, 'levels'> & { readonly level: number; readonl
 ];
 
 describe('what metrics propose', () => {
+  it("by the autoscaler's own tolerance for each direction", async () => {
+    const replicasAt = async (level: number, behavior: Workload['behavior']) => {
+      const metrics = new FakeMetrics();
+      metrics.usage(named(Array.from({ length: 10 }, () => level)));
+      return (await propose(metrics, cpu(50), times(10), 10, behavior)).replicas;
+    };
+    const behavior = { scaleUp: { tolerance: '10m' }, scaleDown: { tolerance: '0.5' } };
+    assert.deepEqual([await replicasAt(530, {}), await replicasAt(530, behavior)], [10, 11]);
+    assert.deepEqual([await replicasAt(300, {}), await replicasAt(300, behavior)], [6, 10]);
+  });
+
   for (const { what, pods, wanted, levels, target, replicas, current } of UTILIZATION) {
     it(`by the use of what was requested: ${what}`, async () => {
       const metrics = new FakeMetrics();
