@@ -34,6 +34,7 @@ const FORGETTABLE = new Set(['/events', 'events.k8s.io/events', CONFLICT_KIND]);
 /** See `KindPolicy.isDerived`. */
 const DERIVED = new Set([
   ...FORGETTABLE,
+  'networking.k8s.io/ipaddresses',
   '/endpoints',
   'coordination.k8s.io/leases',
   'discovery.k8s.io/endpointslices',

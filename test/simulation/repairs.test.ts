@@ -11,10 +11,12 @@ import { ObjectReads } from '../../src/control/apiserver/reads/object-reads.js';
 import { eventRecorders } from '../../src/control/controllers/deps.js';
 import { InformerSet } from '../../src/control/controllers/informer-set.js';
 import { createPodCidrAllocator } from '../../src/control/controllers/nodeipam/pod-cidr-allocator.js';
+import { ipAddressController } from '../../src/control/controllers/servicecidr/addresses.js';
 import { serviceAllocationController } from '../../src/control/controllers/serviceallocation/controller.js';
 import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { requestOf } from './clients.js';
+import type { IPAddress } from '../../src/api/types/networking-v1.js';
 
 const say = (line: string) => process.stdout.write(`      ${line}\n`);
 
@@ -61,6 +63,7 @@ describe('repairs after a merge', function () {
     const events = deps.events('node-ipam');
     const running = [
       serviceAllocationController(deps),
+      ipAddressController(deps),
       createPodCidrAllocator({ ...environment, nodes, events }, { clusterCidr: '10.244.0.0/16' }),
       informers,
       nodes,
@@ -102,6 +105,11 @@ describe('repairs after a merge', function () {
     await create(1, 'services', withAddress('c', 30_081, '10.96.0.51'));
     await create(1, 'nodes', node('node-b', '10.244.1.0/24'));
     const stop = await control(0);
+    const stopOther = await control(1);
+    await cluster.clock.run(() => mirrors(0).length === 2 && mirrors(1).length === 2, {
+      what: 'IPAddresses on both sides',
+    });
+    await stopOther();
     cluster.network.heal();
     const healedMs = cluster.clock.monotonicMs();
     await cluster.clock.run(() => cluster.isSettled());
@@ -118,9 +126,17 @@ describe('repairs after a merge', function () {
     const keeper = peer(0).replica.get({ group: '', resource: 'nodes', namespace: '', name: 'node-a' }) as Node;
     assert.equal(keeper.spec?.podCIDR, '10.244.1.0/24');
     await cluster.clock.run(() => new Set(told()).size === 3, { limitMs: 5_000, what: 'the Events' });
+    const held = () => services().map(({ metadata, spec }) => `${spec?.clusterIP} ${metadata.name}`);
+    const isMirrored = () => mirrors(0).length === 4 && held().every((one) => mirrors(0).includes(one));
+    await cluster.clock.run(isMirrored, { limitMs: 5_000, what: 'the IPAddresses' });
     await stop();
     await cluster.clock.run(() => cluster.isSettled());
   });
+
+  const mirrors = (i: number) =>
+    (peer(i).replica.list('networking.k8s.io', 'ipaddresses') as readonly IPAddress[]).map(
+      ({ metadata, spec }) => `${metadata.name} ${spec.parentRef.name}`,
+    );
 
   const told = () =>
     (peer(0).replica.list('', 'events') as readonly { reason?: string; involvedObject?: { name?: string } }[])

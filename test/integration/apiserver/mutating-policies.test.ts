@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import type { KubeObject } from '../../../src/api/object.js';
 import {
   CONFIGMAPS,
@@ -93,6 +95,33 @@ describe('MutatingAdmissionPolicy', function () {
     assert.equal((await configMap('alone')).data?.['trail'], 'a');
     await policy('b', { mutations: [append('b')] });
     assert.equal((await configMap('both')).data?.['trail'], 'aba');
+  });
+
+  it('mutates once although the write is rehearsed for a webhook', async () => {
+    let calls = 0;
+    const server = createServer((socket) => void (calls++, socket.destroy()));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const configurations = cluster.registry.find(
+        'admissionregistration.k8s.io',
+        'v1',
+        'validatingwebhookconfigurations',
+      );
+      const webhook = {
+        name: 'away.example.com',
+        clientConfig: { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}/` },
+        rules: rule('configmaps').resourceRules,
+        failurePolicy: 'Ignore',
+        sideEffects: 'None',
+        admissionReviewVersions: ['v1'],
+      };
+      await cluster.client.create(configurations ?? assert.fail(), { metadata: { name: 'away' }, webhooks: [webhook] });
+      await policy('a', { mutations: [append('a')] });
+      assert.equal((await configMap('judged')).data?.['trail'], 'a');
+      assert.ok(calls > 0);
+    } finally {
+      server.close();
+    }
   });
 
   it('changes no more than the request could, and works on the scale subresource', async () => {
