@@ -5,6 +5,9 @@
 
 const DNS1123_LABEL = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';
 const DNS1123_SUBDOMAIN = `${DNS1123_LABEL}(\\.${DNS1123_LABEL})*`;
+const SEARCH_LABEL = '_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
+const SEARCH_DOMAIN = `${SEARCH_LABEL}(\\.${SEARCH_LABEL})*`;
+const CONDITION_REASON = '[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?';
 const DNS1035_LABEL = '[a-z]([-a-z0-9]*[a-z0-9])?';
 const QUALIFIED_NAME = '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]';
 const LABEL_VALUE = `(${QUALIFIED_NAME})?`;
@@ -14,6 +17,8 @@ const C_IDENTIFIER = '[A-Za-z_][A-Za-z0-9_]*';
 
 const DNS1123_LABEL_RE = new RegExp(`^${DNS1123_LABEL}$`);
 const DNS1123_SUBDOMAIN_RE = new RegExp(`^${DNS1123_SUBDOMAIN}$`);
+const SEARCH_DOMAIN_RE = new RegExp(`^${SEARCH_DOMAIN}$`);
+const CONDITION_REASON_RE = new RegExp(`^${CONDITION_REASON}$`);
 const DNS1035_LABEL_RE = new RegExp(`^${DNS1035_LABEL}$`);
 const WILDCARD_SUBDOMAIN_RE = new RegExp(`^\\*\\.${DNS1123_SUBDOMAIN}$`);
 const QUALIFIED_NAME_RE = new RegExp(`^${QUALIFIED_NAME}$`);
@@ -71,12 +76,30 @@ export function dns1123Subdomain(value: string): string[] {
   return errors;
 }
 
-/** RFC 1035 label, at most 63 bytes: names of Services. */
+/** A DNS search domain: a subdomain whose labels may have underscores, as those of SRV records do (KEP-4427). */
+export function searchDomain(value: string): string[] {
+  const errors: string[] = [];
+  if (byteLength(value) > 253) errors.push(maxLengthText(253));
+  if (!SEARCH_DOMAIN_RE.test(value)) {
+    const text =
+      "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must start and end with an alphanumeric character";
+    errors.push(regexText(text, SEARCH_DOMAIN, 'example.com'));
+  }
+  return errors;
+}
+
+/** RFC 1035 label, at most 63 bytes. */
 export function dns1035Label(value: string): string[] {
   const errors: string[] = [];
   if (byteLength(value) > 63) errors.push(maxLengthText(63));
   if (!DNS1035_LABEL_RE.test(value)) errors.push(DNS1035_TEXT);
   return errors;
+}
+
+/** A kind, such as `ConfigMap`. */
+export function kindName(value: string): string[] {
+  const complaints = dns1035Label(value.toLowerCase());
+  return complaints.length === 0 ? [] : [`may have mixed case, but should otherwise match: ${complaints.join(',')}`];
 }
 
 /** `*.` and a subdomain: hosts of Ingress rules. */
@@ -156,7 +179,7 @@ export function configMapKey(value: string): string[] {
   return errors;
 }
 
-/** The name of an environment variable, by the relaxed rule that 1.32 enables. */
+/** The name of an environment variable, by the relaxed rule of KEP-4369. */
 export function envVarName(value: string): string[] {
   if (value === '') return ['environment variable name must be non-empty'];
   return /^[ -<>-~]+$/.test(value)
@@ -175,6 +198,13 @@ export function cIdentifier(value: string): string[] {
       'MyName',
     ),
   ];
+}
+
+export function conditionReason(value: string): string[] {
+  if (CONDITION_REASON_RE.test(value)) return [];
+  const text =
+    "a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric characters or '_,:', and must end with an alphanumeric character or '_'";
+  return [regexText(text, CONDITION_REASON, 'my_name', 'MY_NAME', 'MyName', 'ReasonA,ReasonB', 'ReasonA:ReasonB')];
 }
 
 export function httpHeaderName(value: string): string[] {

@@ -81,10 +81,14 @@ class Converter {
     if (depth > this.limits.maxDepth) throw badRequest('the request body is nested too deeply');
   }
 
-  private scalar({ value, source = '' }: Scalar): unknown {
+  private scalar({ value, source = '', type, tag }: Scalar): unknown {
     // `<<` is special only as a key.
     if (typeof value === 'symbol') return source;
+    if (value instanceof Uint8Array) return Buffer.from(value).toString();
     if (typeof value === 'object' && value !== null) throw notJson();
+    // Go reads this form of YAML 1.2 too.
+    if (type === 'PLAIN' && tag === undefined && /^0o[0-7]+$/.test(source))
+      return this.readNumber(Number(source), source);
     if (typeof value !== 'number') return value;
     if (!Number.isFinite(value)) throw badRequest(`json: unsupported value: ${value}`);
     return this.readNumber(value, source);

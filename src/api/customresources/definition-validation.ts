@@ -1,6 +1,6 @@
 /** Validation of CustomResourceDefinitions, with upstream's texts and field paths. */
 import { isDeepStrictEqual } from 'node:util';
-import { dns1035Label, dns1123Subdomain, labelValue } from '../names.js';
+import { dns1035Label, dns1123Subdomain, kindName } from '../names.js';
 import type {
   CustomResourceColumnDefinition,
   CustomResourceConversion,
@@ -12,6 +12,7 @@ import type {
   SelectableField,
 } from '../types/apiextensions-v1.js';
 import type { FieldErrors } from '../validation/field-errors.js';
+import { validateClientConfig, validateReviewVersions } from '../validation/webhook-client.js';
 import { fieldsOf } from './scale.js';
 import { validateSchema } from './schema-validation.js';
 import { APPROVAL_ANNOTATION, approvalOf, isEstablished, isProtectedGroup } from './status.js';
@@ -20,6 +21,8 @@ import { structuralOf } from './structural.js';
 /** A new definition. */
 export function validateDefinition(errors: FieldErrors, definition: CustomResourceDefinition): void {
   checkSpec(errors, definition, undefined);
+  if (storageName(definition) === undefined)
+    errors.invalid('status.storedVersions', null, 'must have at least one stored version');
 }
 
 /** What did not change is taken as it is: rules may have become stricter since. */
@@ -48,9 +51,8 @@ export function validateDefinitionUpdate(
 
 const storageName = ({ spec }: CustomResourceDefinition) => spec.versions.find((version) => version.storage)?.name;
 
-/** The status subresource: what has been stored must stay readable. */
-export function validateDefinitionStatus(errors: FieldErrors, definition: CustomResourceDefinition): void {
-  checkStoredVersions(errors, definition);
+export function validateDefinitionStatus(errors: FieldErrors, { status }: CustomResourceDefinition): void {
+  checkNameSyntax(errors, 'status.acceptedNames', status?.acceptedNames ?? {});
 }
 
 function checkStoredVersions(errors: FieldErrors, definition: CustomResourceDefinition): void {
@@ -78,7 +80,7 @@ function checkSpec(
   if (spec === undefined || isDeepStrictEqual(spec, old?.spec)) return;
   const { group, names } = spec;
   const required = `${names?.plural ?? ''}.${group ?? ''}`;
-  if (metadata.name !== required) {
+  if (metadata.name && metadata.name !== required) {
     errors.invalid('metadata.name', metadata.name ?? '', 'must be spec.names.plural+"."+spec.group');
   }
   checkGroup(errors, group ?? '');
@@ -111,32 +113,24 @@ function checkGroup(errors: FieldErrors, group: string): void {
   else if (!group.includes('.')) errors.invalid('spec.group', group, 'should be a domain with at least one dot');
 }
 
-function checkNames(errors: FieldErrors, names: CustomResourceDefinitionNames): void {
-  const label = (field: string, value: string | undefined) => {
-    if (!value) errors.required(field);
-    else {
-      const complaints = dns1035Label(value);
-      if (complaints.length > 0) errors.invalid(field, value, complaints.join(','));
-    }
+function checkNameSyntax(errors: FieldErrors, at: string, names: Partial<CustomResourceDefinitionNames>): void {
+  const label = (field: string, value: string) => {
+    const complaints = dns1035Label(value);
+    if (complaints.length > 0) errors.invalid(`${at}.${field}`, value, complaints.join(','));
   };
-  const kind = (field: string, value: string | undefined) => {
-    if (!value) errors.required(field);
-    else {
-      const complaints = dns1035Label(value.toLowerCase());
-      if (complaints.length > 0) {
-        errors.invalid(field, value, `may have mixed case, but should otherwise match: ${complaints.join(',')}`);
-      }
-    }
-  };
-  label('spec.names.plural', names.plural);
-  label('spec.names.singular', names.singular);
-  kind('spec.names.kind', names.kind);
-  kind('spec.names.listKind', names.listKind);
-  (names.shortNames ?? []).forEach((name, index) => label(`spec.names.shortNames[${index}]`, name));
+  for (const field of ['plural', 'singular'] as const) if (names[field]) label(field, names[field]);
+  for (const field of ['kind', 'listKind'] as const) errors.optionalName(`${at}.${field}`, names[field], kindName);
+  names.shortNames?.forEach((name, index) => label(`shortNames[${index}]`, name));
   if (names.kind && names.kind === names.listKind) {
-    errors.invalid('spec.names.listKind', names.listKind, 'kind and listKind may not be the same');
+    errors.invalid(`${at}.listKind`, names.listKind, 'kind and listKind may not be the same');
   }
-  (names.categories ?? []).forEach((name, index) => label(`spec.names.categories[${index}]`, name));
+  names.categories?.forEach((name, index) => label(`categories[${index}]`, name));
+}
+
+function checkNames(errors: FieldErrors, names: CustomResourceDefinitionNames): void {
+  for (const field of ['plural', 'singular', 'kind', 'listKind'] as const)
+    errors.present(`spec.names.${field}`, names[field]);
+  checkNameSyntax(errors, 'spec.names', names);
 }
 
 type PerVersion = 'schema' | 'subresources' | 'additionalPrinterColumns' | 'selectableFields';
@@ -175,7 +169,7 @@ function checkVersions(
   }
   for (const { value, path, index } of placesOf(versions, 'schema')) {
     const schema = value?.openAPIV3Schema;
-    if (schema === undefined) errors.required(`spec.versions[${index}].schema.openAPIV3Schema`, 'schemas are required');
+    if (schema === undefined) errors.required(`spec.versions[${index}].schema.openAPIV3Schema`);
     else if (!old.some((version) => isDeepStrictEqual(version.schema?.openAPIV3Schema, schema))) {
       const concerned = path === SHARED.schema ? versions : versions.slice(index, index + 1);
       const hasStatus = concerned.some(({ subresources }) => subresources?.status !== undefined);
@@ -294,8 +288,6 @@ function checkSelectable(
   });
 }
 
-const REVIEW_VERSIONS = ['v1', 'v1beta1'];
-
 function checkConversion(errors: FieldErrors, conversion: CustomResourceConversion | undefined): void {
   if (conversion === undefined) return;
   const path = 'spec.conversion';
@@ -315,65 +307,6 @@ function checkConversion(errors: FieldErrors, conversion: CustomResourceConversi
   }
   if (client === undefined) {
     errors.required(`${path}.webhookClientConfig`, 'required when strategy is set to Webhook');
-  } else if ((client.url === undefined) === (client.service === undefined)) {
-    errors.required(`${path}.webhookClientConfig`, 'exactly one of url or service is required');
-  } else if (client.url !== undefined) checkUrl(errors, client.url, `${path}.webhookClientConfig.url`);
-  else checkService(errors, client.service, `${path}.webhookClientConfig.service`);
-  checkReviewVersions(errors, versions, `${path}.conversionReviewVersions`);
-}
-
-function checkReviewVersions(errors: FieldErrors, versions: readonly string[], path: string): void {
-  if (versions.length === 0) {
-    errors.required(path);
-    return;
-  }
-  for (const [index, version] of versions.entries()) {
-    if (versions.indexOf(version) < index) errors.invalid(`${path}[${index}]`, version, 'duplicate version');
-    else for (const complaint of dns1035Label(version)) errors.invalid(`${path}[${index}]`, version, complaint);
-  }
-  if (!versions.some((version) => REVIEW_VERSIONS.includes(version))) {
-    errors.invalid(path, versions, `must include at least one of ${REVIEW_VERSIONS.join(', ')}`);
-  }
-}
-
-function checkUrl(errors: FieldErrors, text: string, field: string): void {
-  const form = 'desired format: https://host[/path]';
-  if (!URL.canParse(text)) {
-    errors.required(field, `url must be a valid URL: ${JSON.stringify(text)}; ${form}`);
-    return;
-  }
-  const url = new URL(text);
-  if (url.protocol !== 'https:') {
-    errors.invalid(field, url.protocol.replace(':', ''), `'https' is the only allowed URL scheme; ${form}`);
-  }
-  if (url.host === '') errors.invalid(field, url.host, `host must be specified; ${form}`);
-  if (url.username !== '') errors.invalid(field, url.username, `user information is not permitted in the URL`);
-  if (url.hash !== '') errors.invalid(field, url.hash.slice(1), 'fragments are not permitted in the URL');
-  if (url.search !== '') errors.invalid(field, url.search.slice(1), 'query parameters are not permitted in the URL');
-}
-
-function checkService(
-  errors: FieldErrors,
-  service: { name?: string; namespace?: string; path?: string; port?: number } | undefined,
-  field: string,
-): void {
-  if (!service?.name) errors.required(`${field}.name`, 'service name is required');
-  if (!service?.namespace) errors.required(`${field}.namespace`, 'service namespace is required');
-  const port = service?.port ?? 443;
-  if (port < 1 || port > 65535) {
-    errors.invalid(`${field}.port`, port, 'port is not valid: must be between 1 and 65535, inclusive');
-  }
-  const { path } = service ?? {};
-  if (!path || path === '/') return;
-  if (!path.startsWith('/')) errors.invalid(`${field}.path`, path, "must start with a '/'");
-  path
-    .slice(1)
-    .split('/')
-    .forEach((step, index, steps) => {
-      if (step === '' && index === steps.length - 1) return;
-      if (step === '') errors.invalid(`${field}.path`, path, `segment[${index}] may not be empty`);
-      else if (labelValue(step).length > 0) {
-        errors.invalid(`${field}.path`, path, `segment[${index}]: ${labelValue(step).join(', ')}`);
-      }
-    });
+  } else validateClientConfig(errors, `${path}.webhookClientConfig`, client);
+  validateReviewVersions(errors, `${path}.conversionReviewVersions`, versions);
 }

@@ -2,7 +2,7 @@
 import type { FieldError } from '../errors.js';
 import { FieldErrors } from '../validation/field-errors.js';
 import { validateAnnotations, validateLabels } from '../validation/metadata.js';
-import { dns1123Subdomain } from '../names.js';
+import { kindName, pathSegmentName } from '../names.js';
 import { joined } from './pruning.js';
 import type { Structural } from './structural.js';
 import { isRecord } from '../../base/is-record.js';
@@ -43,6 +43,7 @@ export function validateEmbedded(value: unknown, schema: Structural): FieldError
     for (const name of ['apiVersion', 'kind']) {
       const text = object[name];
       if (typeof text !== 'string' || text === '') errors.required(joined(path, name), 'must not be empty');
+      else if (name === 'kind') errors.check(joined(path, name), text, kindName);
     }
     const { metadata } = object;
     if (isRecord(metadata)) validateMetadata(errors, joined(path, 'metadata'), metadata);
@@ -53,7 +54,7 @@ export function validateEmbedded(value: unknown, schema: Structural): FieldError
 
 function validateMetadata(errors: FieldErrors, path: string, metadata: Record<string, unknown>): void {
   const { name, labels, annotations } = metadata;
-  if (typeof name === 'string' && name !== '') errors.check(joined(path, 'name'), name, dns1123Subdomain);
+  if (typeof name === 'string' && name !== '') errors.check(joined(path, 'name'), name, pathSegmentName);
   if (isRecord(labels)) validateLabels(errors, joined(path, 'labels'), labels as Record<string, string>);
   if (isRecord(annotations)) {
     validateAnnotations(errors, joined(path, 'annotations'), annotations as Record<string, string>);

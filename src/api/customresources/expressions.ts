@@ -45,7 +45,7 @@ const BLOCKING: ReadonlySet<FieldError['type']> = new Set<FieldError['type']>([
   'FieldValueTypeInvalid',
 ]);
 const NOT_CHECKED =
-  'Invalid value: "null": some validation rules were not checked because the object was invalid; ' +
+  'Invalid value: null: some validation rules were not checked because the object was invalid; ' +
   'correct the existing errors to complete validation';
 
 /** The errors with those of the rules that the object breaks. Rules are not asked about objects of the wrong shape. */

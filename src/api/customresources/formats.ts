@@ -1,5 +1,5 @@
 /** The string formats that Kubernetes checks in custom resources (go-openapi/strfmt); all others are only documentation. */
-import { isIP, isIPv4, isIPv6 } from 'node:net';
+import { isIP } from 'node:net';
 
 type Check = (text: string) => boolean;
 const matching =
@@ -21,11 +21,23 @@ function isDateTime(text: string): boolean {
   return isoDate(date) && Number(hour) < 24 && Number(minute) < 60 && Number(second) < 60;
 }
 
+/** Kubernetes' formats still take leading zeros. */
+const plainIp = (text: string) => text.replace(/(^|\.)0{1,3}(?=\d+(\.|$))/g, '$1');
+const isAddress = (text: string) => !text.includes('%') && isIP(plainIp(text)) !== 0;
+
+const isHostname: Check = (text) =>
+  /^(?=.{1,255}$)[a-zA-Z0-9\u00a1-\uffff][a-zA-Z0-9\u00a1-\uffff-]{0,62}(?:\.[a-zA-Z0-9\u00a1-\uffff-]{1,63})*$/u.test(
+    text,
+  ) &&
+  (!text.includes('.') || /^\p{L}{2,}$/u.test(text.slice(text.lastIndexOf('.') + 1)));
+
 const isCidr: Check = (text) => {
   const slash = text.indexOf('/');
   const address = text.slice(0, slash);
   const bits = text.slice(slash + 1);
-  return slash > 0 && /^\d{1,3}$/.test(bits) && isIP(address) !== 0 && Number(bits) <= (isIPv4(address) ? 32 : 128);
+  return (
+    slash > 0 && /^\d{1,3}$/.test(bits) && isAddress(address) && Number(bits) <= (address.includes(':') ? 128 : 32)
+  );
 };
 
 const DURATION_UNITS =
@@ -70,11 +82,9 @@ const FORMATS: Readonly<Record<string, Check>> = {
   bsonobjectid: matching(/^[0-9a-fA-F]{24}$/),
   uri: isUri,
   email: matching(/^(?:[^<>]*<)?[^\s@<>(),;:"[\]]+@[^\s@<>(),;:"[\]]+>?$/),
-  hostname: matching(
-    /^(?=.{1,255}$)[a-zA-Z0-9\u00a1-\uffff](?:[a-zA-Z0-9\u00a1-\uffff-]{0,62})(?:\.[a-zA-Z0-9\u00a1-\uffff-]{1,63})*\.?$/u,
-  ),
-  ipv4: isIPv4,
-  ipv6: isIPv6,
+  hostname: isHostname,
+  ipv4: (text) => text.includes('.') && isAddress(text),
+  ipv6: (text) => text.includes(':') && isAddress(text),
   cidr: isCidr,
   mac: matching(/^(?:[0-9a-fA-F]{2}[:-]){5,19}[0-9a-fA-F]{2}$|^(?:[0-9a-fA-F]{4}\.){2,9}[0-9a-fA-F]{4}$/),
   uuid: matching(/^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i),
@@ -91,10 +101,11 @@ const FORMATS: Readonly<Record<string, Check>> = {
     const match = /^rgb\(\s*(\d{1,3})\s*,\s*(\d{1,3})\s*,\s*(\d{1,3})\s*\)$/.exec(text);
     return match !== null && match.slice(1).every((part) => Number(part) <= 255);
   },
-  byte: matching(/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/),
+  byte: matching(/^(?!$)(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/),
   password: () => true,
   date: isoDate,
-  duration: matching(new RegExp(`^[+-]?(?:0|(?:(?:\\d+(?:\\.\\d*)?|\\.\\d+)\\s*${DURATION_UNITS}\\s*)+)$`)),
+  // Any number with a unit in it will do, as in `P1D`.
+  duration: matching(new RegExp(`^[+-]?0$|\\d\\s{0,8}${DURATION_UNITS}(?![a-z])`, 'i')),
   datetime: isDateTime,
 };
 

@@ -1,4 +1,5 @@
 /** How Go prints values in field errors. */
+import { stringifyJson } from '../../base/json.js';
 
 /** `%v` of a number: large ones with an exponent. */
 export function goNumber(value: number | bigint): string {
@@ -18,23 +19,6 @@ export function goPlain(value: unknown): string {
   return `map[${entries.map((key) => `${key}:${goPlain(record[key])}`).join(' ')}]`;
 }
 
-/** A value behind `Invalid value: ` (`%#v` for lists and maps). */
-export function goValue(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value);
-  if (typeof value === 'number') return goNumber(value);
-  if (typeof value === 'boolean' || typeof value === 'bigint') return String(value);
-  return value === null || value === undefined ? '"null"' : goLiteral(value);
-}
-
-function goLiteral(value: unknown): string {
-  if (value === null || value === undefined) return 'interface {}(nil)';
-  if (Array.isArray(value)) return `[]interface {}{${value.map(goLiteral).join(', ')}}`;
-  if (typeof value === 'object') {
-    const record = value as Record<string, unknown>;
-    const entries = Object.keys(record)
-      .toSorted()
-      .map((key) => `${JSON.stringify(key)}:${goLiteral(record[key])}`);
-    return `map[string]interface {}{${entries.join(', ')}}`;
-  }
-  return goValue(value);
-}
+/** A value behind `Invalid value: `. */
+export const goValue = (value: unknown): string =>
+  typeof value === 'number' ? goNumber(value) : stringifyJson(value ?? null);

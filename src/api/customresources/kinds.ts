@@ -34,6 +34,8 @@ import type { FieldValidation, Decoded } from '../schema/decoded.js';
 /** Whatever does not say what it holds keeps nothing: validation asks for a schema. */
 const NO_SCHEMA: JSONSchemaProps = Object.freeze({ type: 'object' });
 
+const MAX_REPLICAS = 2 ** 31 - 1;
+
 const META = '#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
 const ENVELOPE: OpenApiSchema = Object.freeze({
   type: 'object',
@@ -242,8 +244,9 @@ class VersionRules implements CustomResourceRules {
     return [paths.specReplicasPath, paths.statusReplicasPath].flatMap((path): FieldError[] => {
       let value: unknown = object;
       for (const name of fieldsOf(path)) value = (value as Record<string, unknown> | null | undefined)?.[name];
-      if (typeof value !== 'number' || value >= 0) return [];
-      const message = `Invalid value: ${value}: should be a non-negative integer`;
+      if (typeof value !== 'number' || (value >= 0 && value <= MAX_REPLICAS)) return [];
+      const why = value < 0 ? 'should be a non-negative integer' : `should be less than or equal to ${MAX_REPLICAS}`;
+      const message = `Invalid value: ${value}: ${why}`;
       return [{ type: 'FieldValueInvalid', field: path, message }];
     });
   }

@@ -17,9 +17,15 @@ const TYPES = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
 const UNSUPPORTED = ['id', 'additionalItems', 'patternProperties', 'definitions', 'dependencies', '$ref'] as const;
 const OF_EVERY_OBJECT = new Set(['apiVersion', 'kind', 'metadata']);
 
+/** An empty `id` or map is the same as none. */
+const uses = (schema: JSONSchemaProps, name: (typeof UNSUPPORTED)[number]) =>
+  ['$ref', 'additionalItems', 'dependencies'].includes(name)
+    ? schema[name] !== undefined
+    : Object.keys(schema[name] ?? {}).length > 0;
+
 /** Whether a schema has what nothing more can be said about. */
 export const hasUnsupported = (schema: JSONSchemaProps): boolean =>
-  UNSUPPORTED.some((name) => schema[name] !== undefined) ||
+  UNSUPPORTED.some((name) => uses(schema, name)) ||
   Array.isArray(schema.items) ||
   schema['x-kubernetes-preserve-unknown-fields'] === false;
 
@@ -64,8 +70,9 @@ function checkKeywords(errors: FieldErrors, schema: JSONSchemaProps, path: strin
     errors.forbidden(`${path}.default`, `must not be set ${place.withoutDefaults}`);
   }
   for (const name of UNSUPPORTED) {
-    if (schema[name] !== undefined) errors.forbidden(`${path}.${name}`, `${name} is not supported`);
+    if (uses(schema, name)) errors.forbidden(`${path}.${name}`, `${name} is not supported`);
   }
+  if (schema.$schema) errors.invalid(path, '', "OpenAPIV3Schema 'schema' is not supported");
   if (Array.isArray(schema.items)) {
     errors.forbidden(`${path}.items`, 'items must be a schema object and not an array');
   }
@@ -128,9 +135,6 @@ function checkSet(errors: FieldErrors, items: JSONSchemaProps, path: string): vo
   }
 }
 
-/** How Go prints a list of texts. */
-const goStrings = (texts: readonly string[]) => `[]string{${texts.map((text) => JSON.stringify(text)).join(', ')}}`;
-
 function checkMapList(
   errors: FieldErrors,
   schema: JSONSchemaProps,
@@ -151,8 +155,7 @@ function checkMapList(
   if (items.type !== 'object') {
     const why = "must be object if parent array's x-kubernetes-list-type is map";
     errors.invalid(`${path}.items.type`, items.type ?? '', why);
-  } else if (new Set(keys).size < keys.length)
-    errors.invalidText(at, goStrings(keys), 'must not contain duplicate entries');
+  } else if (new Set(keys).size < keys.length) errors.invalid(at, keys, 'must not contain duplicate entries');
   for (const key of keys) checkMapKey(errors, items, key, keys, path);
 }
 
@@ -167,7 +170,7 @@ function checkMapKey(
   const isObject = items.type === 'object';
   if (!property) {
     const why = 'entries must all be names of item properties';
-    if (isObject) errors.invalidText(`${path}.x-kubernetes-list-map-keys`, goStrings(keys), why);
+    if (isObject) errors.invalid(`${path}.x-kubernetes-list-map-keys`, keys, why);
     return;
   }
   const at = `${path}.items.properties[${key}]`;
@@ -188,7 +191,7 @@ const REASONS = ['FieldValueDuplicate', 'FieldValueForbidden', 'FieldValueInvali
 /** What a rule says beside its expressions, which are compiled when everything else is right. */
 function checkRule(errors: FieldErrors, rule: ValidationRule, schema: JSONSchemaProps, path: string): void {
   const { message = '', messageExpression = '', reason, fieldPath = '' } = rule;
-  const text = rule.rule.trim();
+  const text = (rule.rule ?? '').trim();
   if (text === '') errors.required(`${path}.rule`, 'rule is not specified');
   else if (message !== '' && message.trim() === '') {
     errors.invalid(`${path}.message`, message, 'message must be non-empty if specified');
@@ -205,7 +208,7 @@ function checkRule(errors: FieldErrors, rule: ValidationRule, schema: JSONSchema
   const at = `${path}.fieldPath`;
   if (fieldPath.trim() === '') errors.invalid(at, fieldPath, 'fieldPath must be non-empty if specified');
   if (hasLineBreak(fieldPath)) errors.invalid(at, fieldPath, 'fieldPath must not contain line breaks');
-  if (!leadsToField(schema, fieldPath)) errors.invalid(at, fieldPath, 'fieldPath must be a valid path');
+  if (!leadsToField(schema, fieldPath)) errors.invalid(at, fieldPath, 'must be a valid path');
 }
 
 function leadsToField(schema: JSONSchemaProps, fieldPath: string): boolean {

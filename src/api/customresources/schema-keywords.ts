@@ -7,7 +7,7 @@ const isStrings = (value: unknown) => Array.isArray(value) && value.every((item)
 const isSchemas = (value: unknown) => Array.isArray(value) && value.every(isRecord);
 const isSchemaMap = (value: unknown) => isRecord(value) && Object.values(value).every(isRecord);
 const isRules = (value: unknown) =>
-  isSchemas(value) && (value as Record<string, unknown>[]).every(({ rule }) => typeof rule === 'string');
+  isSchemas(value) && (value as Record<string, unknown>[]).every(({ rule = '' }) => typeof rule === 'string');
 const of = (type: string) => (value: unknown) => typeof value === type;
 
 /** What each keyword holds. Schemas of items and of further properties arrive undecoded: they may be one of several things. */

@@ -1,4 +1,5 @@
 /** Whether the schema of a CustomResourceDefinition can be served, as upstream decides it. */
+import { isRecord } from '../../base/is-record.js';
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
 import type { FieldErrors } from '../validation/field-errors.js';
 import { goValue } from './go-values.js';
@@ -32,6 +33,9 @@ export function validateSchema(errors: FieldErrors, schema: JSONSchemaProps, pat
     const structural = errors.list.length;
     checkStructural(errors, schema, path);
     if (errors.list.length === structural) checkDefaults(errors, schema, path);
+  }
+  for (const name of isRecord(schema.default) ? ['apiVersion', 'kind'] : []) {
+    if (!Object.hasOwn(schema.default as object, name)) errors.required(`${path}.default.${name}`);
   }
   checkOpenApi(errors, schema, path, { isRoot: true });
   if (isSound()) validateExpressions(errors, schema, path);

@@ -68,6 +68,7 @@ function check(findings: Findings, value: unknown, schema: Structural, path: str
   const expected = schema.intOrString ? 'integer,string' : schema.type;
   if (value === null) {
     if (!schema.nullable && expected !== '') findings.wrongType(path, 'null', expected, 'null');
+    else checkEnum(findings, value, raw, path);
     return;
   }
   const actual = typeOf(value);
@@ -84,7 +85,7 @@ function check(findings: Findings, value: unknown, schema: Structural, path: str
 }
 
 function checkEnum(findings: Findings, value: unknown, { enum: choices }: JSONSchemaProps, path: string): void {
-  if (choices === undefined || choices.some((choice) => isDeepStrictEqual(choice, value))) return;
+  if (!choices?.length || choices.some((choice) => isDeepStrictEqual(choice, value))) return;
   const supported = choices.map((choice) => JSON.stringify(typeof choice === 'string' ? choice : goText(choice)));
   findings.add(
     'FieldValueNotSupported',

@@ -241,8 +241,8 @@ export function defaultCustomResourceDefinition(definition: Partial<CustomResour
   spec.versions ??= [];
   const names: Partial<CustomResourceDefinitionNames> = (spec.names ??= { plural: '', kind: '' });
   if (names.kind) {
-    names.singular ??= names.kind.toLowerCase();
-    names.listKind ??= `${names.kind}List`;
+    names.singular ||= names.kind.toLowerCase();
+    names.listKind ||= `${names.kind}List`;
   }
   const conversion = (spec.conversion ??= { strategy: 'None' });
   if (conversion.webhook?.clientConfig?.service !== undefined) conversion.webhook.clientConfig.service.port ??= 443;

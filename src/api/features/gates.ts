@@ -67,9 +67,11 @@ export const FEATURE_GATES = {
   PreferSameTrafficDistribution: on(36, 'discovery.v1.EndpointHints.forNodes'),
   /** `Unmasked` becomes `Default`. */
   ProcMountType: on(36),
+  RelaxedServiceNameValidation: on(36),
   ResourceHealthStatus: on(36),
   ResourceHealthStatusMessage: on(36, 'core.v1.ResourceHealth.message'),
   SELinuxChangePolicy: on(36, 'core.v1.PodSecurityContext.seLinuxChangePolicy'),
+  StrictIPCIDRValidation: on(36),
   SupplementalGroupsPolicy: on(36, 'core.v1.PodSecurityContext.supplementalGroupsPolicy'),
   UserNamespacesSupport: on(36, 'core.v1.PodSpec.hostUsers'),
   VolumeAttributesClass: on(

@@ -96,6 +96,7 @@ const BY_RESOURCE: Readonly<Record<string, Record<string, Getter>>> = {
       'status.podIP',
       'status.nominatedNodeName',
     ),
+    'spec.host': at('spec.nodeName'),
     'spec.hostNetwork': flagAt('spec.hostNetwork'),
     'status.podIPs': (object) => {
       const ips = isRecord(object.status) ? object.status['podIPs'] : undefined;
@@ -184,7 +185,7 @@ export function parseFieldSelector(
   let name: string | undefined;
   let only: FieldMatcher['only'];
   for (const part of splitTerms(text)) {
-    if (part === '') continue;
+    if (part === '' || part === '=') continue;
     const { field, negated, value } = parseTerm(part, text);
     const get =
       (Object.hasOwn(own, field) ? own[field] : undefined) ??

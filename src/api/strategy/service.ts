@@ -1,11 +1,19 @@
 /** What a Service keeps and drops on create and update (registry `core/service`): allocated addresses and ports. */
+import type { DeepReadonly } from '../object.js';
 import type { Service, ServiceSpec } from '../types/core-v1.js';
 
 const needsClusterIp = ({ type }: ServiceSpec) => type !== 'ExternalName';
 /** `allocateLoadBalancerNodePorts: false` stops new allocations only: ports that a Service has stay until a client removes them. */
 const needsNodePort = ({ type }: ServiceSpec) => type === 'NodePort' || type === 'LoadBalancer';
-const needsHealthCheckPort = ({ type, externalTrafficPolicy }: ServiceSpec) =>
+
+type ReadSpec = DeepReadonly<ServiceSpec>;
+
+export const needsHealthCheckPort = ({ type, externalTrafficPolicy }: ReadSpec): boolean =>
   type === 'LoadBalancer' && externalTrafficPolicy === 'Local';
+
+/** Whether traffic from outside the cluster can reach it. */
+export const isExternal = ({ type, externalIPs = [] }: ReadSpec): boolean =>
+  type === 'NodePort' || type === 'LoadBalancer' || (type === 'ClusterIP' && externalIPs.length > 0);
 
 const sameList = (a: readonly string[] | undefined, b: readonly string[] | undefined) =>
   (a ?? []).join() === (b ?? []).join();
@@ -83,8 +91,7 @@ function dropTypeDependent(spec: ServiceSpec, old: ServiceSpec): void {
     }
     if (spec.loadBalancerClass === old.loadBalancerClass) delete spec.loadBalancerClass;
   }
-  const external = spec.type === 'NodePort' || spec.type === 'LoadBalancer' || (spec.externalIPs ?? []).length > 0;
-  if (!external && spec.externalTrafficPolicy === old.externalTrafficPolicy) delete spec.externalTrafficPolicy;
+  if (!isExternal(spec) && spec.externalTrafficPolicy === old.externalTrafficPolicy) delete spec.externalTrafficPolicy;
 }
 
 export function prepareServiceForCreate(service: Service): void {

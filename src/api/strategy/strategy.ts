@@ -6,12 +6,14 @@ import { rfc3339 } from '../../base/clock.js';
 import type { KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
 import { sameInGo } from '../schema/zero-values.js';
-import type { PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
+import type { Node, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
 import type { APIService } from '../types/apiregistration-v1.js';
 import type { Job } from '../types/batch-v1.js';
+import { copyAppArmorAnnotations } from './apparmor.js';
 import { settleDataSource } from './claims.js';
 import { dropDisabledFields } from './disabled-fields.js';
 import { semanticEqual } from './equality.js';
+import { selectOwnPods } from './job.js';
 import { qosClassOf } from './qos.js';
 import { prepareServiceForCreate, prepareServiceForUpdate } from './service.js';
 
@@ -139,23 +141,6 @@ const localService = (nowMs: number) => ({
   ],
 });
 
-/** A Job's pods are told from others' by a label with the job's uid, unless the user chose a selector himself. */
-function selectOwnPods(job: Job, uid: string, name: string): void {
-  const { spec } = job;
-  if (spec?.template === undefined || spec.manualSelector === true) return;
-  const metadata = (spec.template.metadata ??= {});
-  const inherits = job.metadata.labels === metadata.labels;
-  metadata.labels = {
-    ...metadata.labels,
-    'controller-uid': uid,
-    'job-name': name,
-    'batch.kubernetes.io/controller-uid': uid,
-    'batch.kubernetes.io/job-name': name,
-  };
-  if (inherits) job.metadata.labels = { ...metadata.labels };
-  spec.selector ??= { matchLabels: { 'batch.kubernetes.io/controller-uid': uid } };
-}
-
 function prepareKindForCreate(info: ResourceInfo, object: KubeObject, context: CreateContext): void {
   switch (keyOf(info)) {
     case '/Service':
@@ -169,6 +154,15 @@ function prepareKindForCreate(info: ResourceInfo, object: KubeObject, context: C
     }
     case '/PersistentVolumeClaim':
       settleDataSource(object as PersistentVolumeClaim);
+      return;
+    case '/Pod':
+      copyAppArmorAnnotations(object as Pod);
+      return;
+    case '/LimitRange':
+      object.metadata.name ||= context.uid;
+      return;
+    case '/Node':
+      delete (object as Node).spec?.configSource;
       return;
     case 'batch/Job':
       selectOwnPods(object as Job, context.uid, object.metadata.name ?? '');
@@ -214,6 +208,8 @@ function keepSystemFields(metadata: KubeObject['metadata'], old: KubeObject['met
   if (metadata.creationTimestamp === '') delete metadata.creationTimestamp;
   if (metadata.uid === undefined && old.uid !== undefined) metadata.uid = old.uid;
   keep(metadata, old, 'generation');
+  // Setting them on an object that is not being deleted is validation's to refuse.
+  if (old.deletionTimestamp === undefined) return;
   keep(metadata, old, 'deletionTimestamp');
   keep(metadata, old, 'deletionGracePeriodSeconds');
 }
@@ -324,6 +320,9 @@ function prepareWholeUpdate(info: ResourceInfo, object: KubeObject, old: KubeObj
       labelNamespace(result);
       break;
     }
+    case '/Node':
+      if (!(old as Node).spec?.configSource) delete (result as Node).spec?.configSource;
+      break;
     case '/PersistentVolumeClaim':
       settleDataSource(result as PersistentVolumeClaim, old as PersistentVolumeClaim);
       break;

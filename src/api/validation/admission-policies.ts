@@ -1,11 +1,12 @@
 /** Rules of ValidatingAdmissionPolicy and its binding, as far as they do not concern the meaning of expressions. */
-import { cIdentifier, dns1123Label, dns1123Subdomain, qualifiedName } from '../names.js';
+import { cIdentifier, dns1035Label, dns1123Subdomain, kindName, pathSegmentName, qualifiedName } from '../names.js';
 import type {
   MatchResources,
   ParamKind,
   ValidatingAdmissionPolicy,
   ValidatingAdmissionPolicyBinding,
 } from '../types/admissionregistration-v1.js';
+import { validateConditions } from './conditions.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabelSelector } from './selectors.js';
 import type { Sent } from './sent.js';
@@ -25,14 +26,10 @@ function validateParamKind(errors: FieldErrors, kind: Sent<ParamKind>): void {
       errors.invalid(`${at}.apiVersion`, kind.apiVersion, text);
     } else {
       if (group) errors.check(`${at}.apiVersion`, group, dns1123Subdomain);
-      if (version) errors.check(`${at}.apiVersion`, version, dns1123Label);
+      if (version) errors.check(`${at}.apiVersion`, version, dns1035Label);
     }
   }
-  if (errors.present(`${at}.kind`, kind.kind)) {
-    for (const detail of dns1123Label(kind.kind.toLowerCase())) {
-      errors.invalid(`${at}.kind`, kind.kind, `may have mixed case, but should otherwise match: ${detail}`);
-    }
-  }
+  errors.requiredName(`${at}.kind`, kind.kind, kindName);
 }
 
 function validateMatch(errors: FieldErrors, at: string, match: Sent<MatchResources>): void {
@@ -51,7 +48,7 @@ export function validatePolicyInputs(
   spec: NonNullable<Sent<ValidatingAdmissionPolicy>['spec']>,
 ): void {
   const { variables = [] } = spec;
-  errors.requiredOneOf('spec.failurePolicy', spec.failurePolicy, ['Fail', 'Ignore']);
+  errors.oneOf('spec.failurePolicy', spec.failurePolicy, ['Fail', 'Ignore']);
   if (spec.paramKind !== undefined) validateParamKind(errors, spec.paramKind);
   if (spec.matchConstraints === undefined) errors.required('spec.matchConstraints');
   else {
@@ -60,19 +57,19 @@ export function validatePolicyInputs(
       errors.required('spec.matchConstraints.resourceRules');
   }
   validateMatchConditions(errors, 'spec.matchConditions', spec.matchConditions);
-  const names = new Set<string>();
   variables.forEach(({ name, expression }, index) => {
     const at = `spec.variables[${index}]`;
     if (errors.present(`${at}.name`, name, 'name is not specified')) {
-      if (cIdentifier(name).length > 0) errors.invalid(`${at}.name`, name, 'name is not a valid CEL identifier');
-      if (names.has(name)) errors.duplicate(`${at}.name`, name);
-      names.add(name);
+      if (cIdentifier(name).length > 0) errors.invalid(`${at}.name`, name, 'must be a valid CEL identifier');
     }
     if (!(expression ?? '').trim()) errors.required(`${at}.expression`, 'expression is not specified');
   });
 }
 
-export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent<ValidatingAdmissionPolicy>): void {
+export function validateAdmissionPolicy(
+  errors: FieldErrors,
+  { metadata, spec = {} }: Sent<ValidatingAdmissionPolicy>,
+): void {
   const { validations = [], auditAnnotations = [] } = spec;
   validatePolicyInputs(errors, spec);
   if (validations.length === 0 && auditAnnotations.length === 0) {
@@ -88,8 +85,6 @@ export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent
       errors.invalid(`${at}.message`, message, 'message must be non-empty if specified');
     } else if (message.trim().includes('\n')) {
       errors.invalid(`${at}.message`, message, 'message must not contain line breaks');
-    } else if (expression.trim().includes('\n') && message.trim() === '') {
-      errors.required(`${at}.message`, 'message must be specified if expression contains line breaks');
     }
     if (messageExpression && messageExpression.trim() === '') {
       const text = 'must be non-empty if specified';
@@ -104,12 +99,20 @@ export function validateAdmissionPolicy(errors: FieldErrors, { spec = {} }: Sent
   const keys = new Set<string>();
   auditAnnotations.forEach(({ key = '', valueExpression = '' }, index) => {
     const at = `spec.auditAnnotations[${index}]`;
-    if (key === '') errors.required(`${at}.key`);
-    else errors.check(`${at}.key`, key, qualifiedName);
+    if (metadata?.name) errors.check(`${at}.key`, `${metadata.name}/${key}`, qualifiedName);
+    else errors.invalid(`${at}.key`, key, 'requires metadata.name be non-empty');
     if (keys.has(key)) errors.duplicate(`${at}.key`, key);
     keys.add(key);
     if (!valueExpression.trim()) errors.required(`${at}.valueExpression`, 'valueExpression is not specified');
   });
+}
+
+export function validateAdmissionPolicyStatus(errors: FieldErrors, { status }: Sent<ValidatingAdmissionPolicy>): void {
+  status?.typeChecking?.expressionWarnings?.forEach(({ warning, fieldRef }, index) => {
+    errors.present(`status.typeChecking.expressionWarnings[${index}].warning`, warning);
+    errors.present(`status.typeChecking.expressionWarnings[${index}].fieldRef`, fieldRef?.trim());
+  });
+  validateConditions(errors, 'status.conditions', status?.conditions);
 }
 
 /** What the bindings of validating and mutating policies share. */
@@ -122,7 +125,7 @@ export function validateBindingTarget(
   if (paramRef !== undefined) {
     const { name, selector, parameterNotFoundAction } = paramRef;
     if (name) {
-      errors.check('spec.paramRef.name', name, dns1123Subdomain);
+      errors.check('spec.paramRef.name', name, pathSegmentName);
       if (selector !== undefined) {
         errors.forbidden('spec.paramRef.name', 'name and selector are mutually exclusive');
       }
@@ -134,9 +137,7 @@ export function validateBindingTarget(
     if (!name && selector === undefined) {
       errors.required('spec.paramRef', 'one of name or selector must be specified');
     }
-    if (parameterNotFoundAction === undefined) {
-      errors.required('spec.paramRef.parameterNotFoundAction');
-    } else errors.oneOf('spec.paramRef.parameterNotFoundAction', parameterNotFoundAction, ['Allow', 'Deny']);
+    errors.requiredOneOf('spec.paramRef.parameterNotFoundAction', parameterNotFoundAction, ['Deny', 'Allow']);
   }
   if (spec.matchResources !== undefined) validateMatch(errors, 'spec.matchResources', spec.matchResources);
 }

@@ -18,7 +18,7 @@ function validateMatchKeys(
 ): void {
   if (keys === undefined || keys.length === 0) return;
   if (selector === undefined) errors.forbidden(at, 'must not be specified when labelSelector is not set');
-  keys.forEach((key, index) => errors.check(`${at}[${index}]`, key, qualifiedName));
+  else keys.forEach((key, index) => errors.check(`${at}[${index}]`, key, qualifiedName));
 }
 
 function validateTerm(errors: FieldErrors, at: string, term: Sent<PodAffinityTerm>): void {
@@ -45,7 +45,7 @@ export function validateAffinity(errors: FieldErrors, at: string, affinity: Sent
   node?.[preferred]?.forEach(({ weight, preference }, index) => {
     const field = `${at}.nodeAffinity.${preferred}[${index}]`;
     validateWeight(errors, `${field}.weight`, weight);
-    validateNodeSelectorTerm(errors, `${field}.preference`, preference ?? {});
+    validateNodeSelectorTerm(errors, `${field}.preference`, preference ?? {}, 'any values');
   });
   for (const kind of ['podAffinity', 'podAntiAffinity'] as const) {
     affinity[kind]?.[required]?.forEach((term, index) =>
@@ -65,7 +65,7 @@ function validateConstraint(errors: FieldErrors, at: string, constraint: Sent<To
   errors.present(`${at}.topologyKey`, topologyKey, 'can not be empty');
   errors.oneOf(`${at}.whenUnsatisfiable`, whenUnsatisfiable, ['DoNotSchedule', 'ScheduleAnyway']);
   if (minDomains !== undefined) {
-    if (minDomains <= 0) errors.invalid(`${at}.minDomains`, minDomains, 'must be greater than 0');
+    if (minDomains <= 0) errors.invalid(`${at}.minDomains`, minDomains, 'must be greater than zero');
     if (whenUnsatisfiable !== 'DoNotSchedule') {
       const text = `can only use minDomains if whenUnsatisfiable=DoNotSchedule, not ${whenUnsatisfiable}`;
       errors.invalid(`${at}.minDomains`, minDomains, text);
@@ -82,12 +82,12 @@ export function validateSpread(
   field: string,
   constraints: Sent<PodSpec>['topologySpreadConstraints'],
 ): void {
-  const pairs = new Set<string>();
+  const pairs = new Map<string, string>();
   constraints?.forEach((constraint, index) => {
     const at = `${field}[${index}]`;
     validateConstraint(errors, at, constraint);
     const pair = `{${constraint.topologyKey ?? ''}, ${constraint.whenUnsatisfiable ?? ''}}`;
-    if (pairs.has(pair)) errors.duplicate(`${at}.{topologyKey, whenUnsatisfiable}`, pair);
-    pairs.add(pair);
+    if (pairs.has(pair)) errors.duplicate(`${pairs.get(pair)}.{topologyKey, whenUnsatisfiable}`, pair);
+    pairs.set(pair, at);
   });
 }

@@ -8,7 +8,7 @@ export function validateApiService(errors: FieldErrors, { metadata, spec = {} }:
   const { group = '', version = '', service } = spec;
   const name = metadata?.name ?? '';
   const required = `${version}.${group}`;
-  if (name !== required) {
+  if (name !== '' && name !== required) {
     errors.invalid('metadata.name', name, `must be \`spec.version+"."+spec.group\`: ${JSON.stringify(required)}`);
   }
   if (group === '' && version !== 'v1') {

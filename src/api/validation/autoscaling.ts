@@ -1,6 +1,6 @@
 /** Rules of HorizontalPodAutoscaler, in its v2 form. */
 import { ownValue } from '../../base/own-value.js';
-import { pathSegmentName } from '../names.js';
+import { dns1123Label, pathSegmentName } from '../names.js';
 import { parseQuantity } from '../quantity.js';
 import type {
   CrossVersionObjectReference,
@@ -11,7 +11,7 @@ import type {
   MetricTarget,
 } from '../types/autoscaling-v2.js';
 import type { FieldErrors } from './field-errors.js';
-import { validateLabelSelector } from './selectors.js';
+import { validateContainerResourceName } from './selectors.js';
 import type { Sent } from './sent.js';
 
 const METRICS = {
@@ -21,7 +21,8 @@ const METRICS = {
   Pods: 'pods',
   Resource: 'resource',
 } as const;
-const SOURCES = Object.values(METRICS);
+/** Of several, the first in this order is checked. */
+const SOURCES = ['object', 'external', 'pods', 'resource', 'containerResource'] as const;
 /** Seconds. */
 const MAX_PERIOD = 1800;
 const MAX_STABILIZATION = 3600;
@@ -35,10 +36,21 @@ function validateReference(
   errors.requiredName(`${at}.name`, reference?.name, pathSegmentName);
 }
 
+function validateScaleTarget(errors: FieldErrors, target: Sent<CrossVersionObjectReference> = {}): void {
+  validateReference(errors, 'spec.scaleTargetRef', target);
+  const { apiVersion = '', kind } = target;
+  const parts = apiVersion.split('/');
+  const field = 'spec.scaleTargetRef.apiVersion';
+  if (parts.length > 2) errors.invalid(field, apiVersion, `unexpected GroupVersion string: ${apiVersion}`);
+  else if (kind !== 'ReplicationController' && (parts.length < 2 || parts[0] === '')) {
+    errors.invalid(field, apiVersion, 'apiVersion must specify API group');
+  }
+}
+
 function validateTarget(errors: FieldErrors, at: string, target: Sent<MetricTarget> | undefined): void {
-  const { type, value, averageValue, averageUtilization } = target ?? {};
+  const { type = '', value, averageValue, averageUtilization } = target ?? {};
   if (!type) errors.required(`${at}.type`, 'must specify a metric target type');
-  else if (!['Utilization', 'Value', 'AverageValue'].includes(type)) {
+  if (!['Utilization', 'Value', 'AverageValue'].includes(type)) {
     errors.invalid(`${at}.type`, type, 'must be either Utilization, Value, or AverageValue');
   }
   const positive = (field: string, amount: string | number | undefined) => {
@@ -53,8 +65,7 @@ function validateTarget(errors: FieldErrors, at: string, target: Sent<MetricTarg
 }
 
 function validateIdentifier(errors: FieldErrors, at: string, metric: Sent<MetricIdentifier> | undefined): void {
-  errors.requiredName(`${at}.name`, metric?.name, pathSegmentName);
-  if (metric?.selector !== undefined) validateLabelSelector(errors, `${at}.selector`, metric.selector);
+  errors.requiredName(`${at}.name`, metric?.name, pathSegmentName, 'must specify a metric name');
 }
 
 function utilizationOrValue(errors: FieldErrors, at: string, target: Sent<MetricTarget> | undefined): void {
@@ -105,8 +116,14 @@ function validateSource(errors: FieldErrors, at: string, spec: Sent<MetricSpec>)
   ] as const) {
     if (source === undefined) continue;
     if (!source.name) errors.required(`${at}.${name}.name`, 'must specify a resource name');
-    if ('container' in source && !source.container) {
-      errors.required(`${at}.${name}.container`, 'must specify a container');
+    if (containerResource !== undefined) {
+      if (source.name) validateContainerResourceName(errors, `${at}.${name}.name`, source.name);
+      errors.requiredName(
+        `${at}.${name}.container`,
+        containerResource.container,
+        dns1123Label,
+        'must specify a container',
+      );
     }
     validateTarget(errors, `${at}.${name}.target`, source.target);
     utilizationOrValue(errors, `${at}.${name}.target`, source.target);
@@ -116,16 +133,16 @@ function validateSource(errors: FieldErrors, at: string, spec: Sent<MetricSpec>)
 function validateMetric(errors: FieldErrors, at: string, spec: Sent<MetricSpec>): void {
   const type = spec.type ?? '';
   if (type === '') errors.required(`${at}.type`, 'must specify a metric source type');
-  else if (!Object.hasOwn(METRICS, type)) errors.notSupported(`${at}.type`, type, Object.keys(METRICS));
-  validateSource(errors, at, spec);
+  errors.oneOf(`${at}.type`, type, Object.keys(METRICS));
+  const given = SOURCES.filter((source) => spec[source] !== undefined);
+  const [first] = given;
+  if (first !== undefined) validateSource(errors, at, { [first]: spec[first] });
   const expected = ownValue(METRICS, type) as (typeof SOURCES)[number] | undefined;
   if (expected !== undefined && spec[expected] === undefined) {
     errors.required(`${at}.${expected}`, 'must populate information for the given metric source');
   }
-  for (const source of SOURCES) {
-    if (spec[source] !== undefined && source !== expected) {
-      errors.forbidden(`${at}.${source}`, 'must populate the given metric source only');
-    }
+  for (const source of given.length > 1 ? given : []) {
+    if (source !== expected) errors.forbidden(`${at}.${source}`, 'must populate the given metric source only');
   }
 }
 
@@ -141,6 +158,9 @@ function validateRules(errors: FieldErrors, at: string, rules: Sent<HPAScalingRu
     errors.invalid(`${at}.tolerance`, String(rules.tolerance), 'must be greater than or equal to 0');
   }
   errors.oneOf(`${at}.selectPolicy`, selectPolicy, ['Disabled', 'Max', 'Min']);
+  if (parseQuantity(rules.tolerance ?? 0).isNegative) {
+    errors.invalid(`${at}.tolerance`, String(rules.tolerance), 'must be greater than or equal to 0');
+  }
   if (policies.length === 0) errors.required(`${at}.policies`, 'must specify at least one Policy');
   policies.forEach(({ type, value = 0, periodSeconds = 0 }, index) => {
     const field = `${at}.policies[${index}]`;
@@ -162,7 +182,7 @@ export function validateAutoscaler(errors: FieldErrors, { spec = {} }: Sent<Hori
   if (minReplicas !== undefined && maxReplicas < minReplicas) {
     errors.invalid('spec.maxReplicas', maxReplicas, 'must be greater than or equal to `minReplicas`');
   }
-  validateReference(errors, 'spec.scaleTargetRef', spec.scaleTargetRef);
+  validateScaleTarget(errors, spec.scaleTargetRef);
   if (minReplicas === 0 && !spec.metrics?.some(({ type }) => type === 'Object' || type === 'External')) {
     // Without any pod, only something else can tell that there is work.
     errors.forbidden(
@@ -173,4 +193,9 @@ export function validateAutoscaler(errors: FieldErrors, { spec = {} }: Sent<Hori
   (spec.metrics ?? []).forEach((metric, index) => validateMetric(errors, `spec.metrics[${index}]`, metric));
   validateRules(errors, 'spec.behavior.scaleUp', spec.behavior?.scaleUp);
   validateRules(errors, 'spec.behavior.scaleDown', spec.behavior?.scaleDown);
+}
+
+export function validateAutoscalerStatus(errors: FieldErrors, { status }: Sent<HorizontalPodAutoscaler>): void {
+  errors.nonNegative('status.currentReplicas', status?.currentReplicas);
+  errors.nonNegative('status.desiredReplicas', status?.desiredReplicas);
 }

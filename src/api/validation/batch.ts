@@ -1,15 +1,17 @@
 /** Rules of Jobs and CronJobs. */
 import { CronError, isTimeZone, parseCron } from '../cron.js';
 import { dns1123Label } from '../names.js';
-import type { DeepReadonly, LabelSelector } from '../object.js';
+import type { DeepReadonly } from '../object.js';
 import { labelMatcher } from '../selectors/label.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { sameField, strictEqual } from '../strategy/equality.js';
+import { generatedJobLabels } from '../strategy/job.js';
 import type { CronJob, Job, JobSpec } from '../types/batch-v1.js';
-import { goMap, type FieldErrors } from './field-errors.js';
+import { FieldErrors } from './field-errors.js';
 import { validateFailurePolicy, validateSuccessPolicy } from './job-policies.js';
 import { validateLabels } from './metadata.js';
 import { validatePodTemplate } from './pod-template.js';
 import { domainPrefixedPath, validateLabelSelector } from './selectors.js';
+import { selectorMismatch } from './workloads.js';
 
 type Spec = DeepReadonly<JobSpec>;
 
@@ -24,17 +26,20 @@ const NUMBERS = [
 ] as const;
 /** Upstream's limits of indexed Jobs. */
 const MAX_PARALLELISM = 100_000;
-const MAX_COMPLETIONS_PER_INDEX = 1_000_000;
+const MAX_TRACKED_COMPLETIONS = 100_000;
+const MAX_FAILED_OF_MANY = 10_000;
 const MAX_MANAGED_BY = 63;
+
+const PER_INDEX = ['backoffLimitPerIndex', 'maxFailedIndexes'] as const;
 
 function validateIndexed(errors: FieldErrors, at: string, spec: Spec): void {
   const { completionMode, completions, parallelism, backoffLimitPerIndex, maxFailedIndexes } = spec;
   const indexed = completionMode === 'Indexed';
-  if (backoffLimitPerIndex !== undefined && !indexed) {
-    errors.invalid(`${at}.backoffLimitPerIndex`, backoffLimitPerIndex, 'requires indexed completion mode');
+  for (const name of completionMode === undefined || completionMode === 'NonIndexed' ? PER_INDEX : []) {
+    if (spec[name] !== undefined) errors.invalid(`${at}.${name}`, spec[name], 'requires indexed completion mode');
   }
   if (maxFailedIndexes !== undefined) {
-    if (completions !== undefined && maxFailedIndexes > completions) {
+    if (indexed && completions !== undefined && maxFailedIndexes > completions) {
       errors.invalid(`${at}.maxFailedIndexes`, maxFailedIndexes, 'must be less than or equal to completions');
     }
     if (backoffLimitPerIndex === undefined) {
@@ -47,9 +52,13 @@ function validateIndexed(errors: FieldErrors, at: string, spec: Spec): void {
     const text = `must be less than or equal to ${MAX_PARALLELISM} when completion mode is Indexed`;
     errors.invalid(`${at}.parallelism`, parallelism, text);
   }
-  if (backoffLimitPerIndex !== undefined && (completions ?? 0) > MAX_COMPLETIONS_PER_INDEX) {
-    const text = `must be less than or equal to ${MAX_COMPLETIONS_PER_INDEX} when backoffLimitPerIndex is used`;
-    errors.invalid(`${at}.completions`, completions, text);
+  if (backoffLimitPerIndex === undefined || (completions ?? 0) <= MAX_TRACKED_COMPLETIONS) return;
+  // The lists of indexes in the status must stay small.
+  const when = `when completions are above ${MAX_TRACKED_COMPLETIONS} and used with backoff limit per index`;
+  if (maxFailedIndexes === undefined) errors.required(`${at}.maxFailedIndexes`, `must be specified ${when}`);
+  for (const name of ['parallelism', 'maxFailedIndexes'] as const) {
+    if ((spec[name] ?? 0) <= MAX_FAILED_OF_MANY) continue;
+    errors.invalid(`${at}.${name}`, spec[name], `must be less than or equal to ${MAX_FAILED_OF_MANY} ${when}`);
   }
 }
 
@@ -70,15 +79,10 @@ function validateRestart(errors: FieldErrors, at: string, spec: Spec): void {
   }
 }
 
-function validateJobSpec(errors: FieldErrors, at: string, spec: Spec | undefined): void {
-  if (spec === undefined) {
-    errors.required(`${at}.template.spec.containers`);
-    return;
-  }
+function validateJobSpec(errors: FieldErrors, at: string, spec: Spec = { template: {} }): void {
   for (const name of NUMBERS) errors.nonNegative(`${at}.${name}`, spec[name]);
-  if (spec.selector !== undefined) validateLabelSelector(errors, `${at}.selector`, spec.selector);
   if (spec.completionMode !== undefined) {
-    errors.oneOf(`${at}.completionMode`, spec.completionMode, ['Indexed', 'NonIndexed']);
+    errors.oneOf(`${at}.completionMode`, spec.completionMode, ['NonIndexed', 'Indexed']);
   }
   validateIndexed(errors, at, spec);
   validateFailurePolicy(errors, `${at}.podFailurePolicy`, spec);
@@ -104,18 +108,23 @@ function validateGeneratedSelector(errors: FieldErrors, { metadata, spec }: Deep
   const labels: Readonly<Record<string, string>> = spec.template?.metadata?.labels ?? {};
   const uid = metadata.uid ?? '';
   if (uid === '') return;
-  const prefix = 'batch.kubernetes.io/';
-  const expected = { 'controller-uid': uid, 'job-name': metadata.name ?? '' };
+  const expected = generatedJobLabels(uid, metadata.name ?? '');
   for (const [key, value] of Object.entries(expected)) {
-    const found = labels[prefix + key] ?? labels[key];
-    const field = 'spec.template.metadata.labels';
-    if (found === undefined) errors.required(field, `must be '${value}'`);
-    else if (found !== value) errors.invalidText(field, goMap(labels), `must be '${value}'`);
+    const field = `spec.template.metadata.labels[${key}]`;
+    if (labels[key] === undefined) errors.required(field, `must be '${value}'`);
+    else if (labels[key] !== value) errors.invalid(field, labels, `must be '${value}'`);
   }
-  const selected: DeepReadonly<LabelSelector>['matchLabels'] = spec.selector.matchLabels ?? {};
-  if (selected[`${prefix}controller-uid`] !== uid && selected['controller-uid'] !== uid) {
+  if (selects(spec.selector, expected) === false) {
     errors.invalid('spec.selector', spec.selector, '`selector` not auto-generated');
   }
+}
+
+/** Undefined for a selector that is invalid. */
+function selects(selector: NonNullable<Spec['selector']>, labels: Readonly<Record<string, string>> | undefined) {
+  const found = new FieldErrors();
+  return found.passes(() => validateLabelSelector(found, '', selector))
+    ? labelMatcher(selector).matches(labels)
+    : undefined;
 }
 
 export function validateJob(errors: FieldErrors, job: DeepReadonly<Job>): void {
@@ -123,9 +132,9 @@ export function validateJob(errors: FieldErrors, job: DeepReadonly<Job>): void {
   validateGeneratedSelector(errors, job);
   validateJobSpec(errors, 'spec', spec);
   if (spec?.selector === undefined) errors.required('spec.selector');
-  else if (!labelMatcher(spec.selector).matches(spec.template?.metadata?.labels)) {
-    const labels = goMap(spec.template?.metadata?.labels);
-    errors.invalidText('spec.template.metadata.labels', labels, '`selector` does not match template `labels`');
+  else validateLabelSelector(errors, 'spec.selector', spec.selector);
+  if (!spec?.selector || selects(spec.selector, spec.template?.metadata?.labels) === false) {
+    selectorMismatch(errors, spec?.template);
   }
   if (spec?.completionMode !== 'Indexed' || (spec.completions ?? 0) <= 0) return;
   const hostname = `${metadata.name}-${(spec.completions ?? 1) - 1}`;
@@ -159,14 +168,14 @@ export function validateJobUpdate(errors: FieldErrors, { spec }: DeepReadonly<Jo
       errors.invalid('spec.completions', spec.completions, 'can only be modified in tandem with spec.parallelism');
     }
   }
-  if (!semanticEqual(spec?.selector, old?.selector)) errors.immutable('spec.selector', spec?.selector);
+  if (!sameField(spec, old, 'selector')) errors.immutable('spec.selector', spec?.selector);
   const { startTime, active = 0, conditions = [] } = job.status ?? {};
   const hasStopped =
     startTime === undefined || conditions.some(({ type, status }) => type === 'Suspended' && status === 'True');
   const begun = old?.suspend !== true || !hasStopped || active > 0;
   const same = begun
-    ? semanticEqual(spec?.template, old?.template)
-    : semanticEqual(withoutDirectives(spec), withoutDirectives(old));
+    ? strictEqual(spec?.template, old?.template)
+    : strictEqual(withoutDirectives(spec), withoutDirectives(old));
   if (!same) errors.immutable('spec.template', spec?.template);
   for (const field of [
     'completionMode',
@@ -175,7 +184,7 @@ export function validateJobUpdate(errors: FieldErrors, { spec }: DeepReadonly<Jo
     'managedBy',
     'successPolicy',
   ] as const) {
-    if (!semanticEqual(spec?.[field], old?.[field])) errors.immutable(`spec.${field}`, spec?.[field]);
+    if (!sameField(spec, old, field)) errors.immutable(`spec.${field}`, spec?.[field]);
   }
 }
 
@@ -193,13 +202,20 @@ function validateSchedule(errors: FieldErrors, schedule: string): void {
   }
 }
 
+const IANA_ABBREVIATIONS = 'CET EET EST GMT HST MET MST PRC ROC ROK UCT UTC WET'.split(' ');
+
+/** ICU also knows names in any case, offsets, and abbreviations such as PST. Go's clients would fail on those. */
+const isSpelledAsIana = (zone: string) =>
+  zone.length === 3 ? IANA_ABBREVIATIONS.includes(zone) : zone.split('/').every((part) => /^[A-Z]/.test(part));
+
 function validateTimeZone(errors: FieldErrors, zone: string | undefined): void {
   if (zone === undefined) return;
   if (zone === '') errors.invalid('spec.timeZone', zone, 'timeZone must be nil or non-empty string');
   else if (zone.toLowerCase() === 'local') {
     const text = 'timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones';
     errors.invalid('spec.timeZone', zone, text);
-  } else if (!isTimeZone(zone)) errors.invalid('spec.timeZone', zone, `unknown time zone ${zone}`);
+  } else if (!isTimeZone(zone) || !isSpelledAsIana(zone))
+    errors.invalid('spec.timeZone', zone, `unknown time zone ${zone}`);
 }
 
 export function validateCronJob(errors: FieldErrors, { spec }: DeepReadonly<CronJob>): void {
@@ -214,5 +230,6 @@ export function validateCronJob(errors: FieldErrors, { spec }: DeepReadonly<Cron
   if (template?.spec?.manualSelector === true) {
     errors.notSupported('spec.jobTemplate.spec.manualSelector', true, ['nil', 'false']);
   }
+  validateLabelSelector(errors, 'spec.jobTemplate.spec.selector', template?.spec?.selector);
   validateJobSpec(errors, 'spec.jobTemplate.spec', template?.spec);
 }

@@ -7,9 +7,15 @@ import type { FieldErrors } from './field-errors.js';
 import type { Sent } from './sent.js';
 
 const MIN_EXPIRATION_SECONDS = 600;
-/** `domain/path`: a domain of at least two labels, and a path of one segment or more. */
+/** `domain/path`: a domain of at least two labels, and a path of one segment. */
 const MAX_SIGNER_NAME = 571;
 const PATH_SEGMENT = /^[a-z0-9A-Z]([-a-z0-9A-Z]*[a-z0-9A-Z])?(\.[a-z0-9A-Z]([-a-z0-9A-Z]*[a-z0-9A-Z])?)*$/;
+
+const USAGES = [
+  'any,cert sign,client auth,code signing,content commitment,crl sign,data encipherment,decipher only',
+  'digital signature,email protection,encipher only,ipsec end system,ipsec tunnel,ipsec user,key agreement',
+  'key encipherment,microsoft sgc,netscape sgc,ocsp signing,s/mime,server auth,signing,timestamping',
+].flatMap((line) => line.split(','));
 
 type Conditions = readonly CertificateSigningRequestCondition[];
 
@@ -21,6 +27,7 @@ export function validateCertificateRequest(errors: FieldErrors, request: Certifi
   if (usages.length === 0) errors.required('spec.usages');
   const seen = new Set<string>();
   for (const [index, usage] of usages.entries()) {
+    errors.oneOf(`spec.usages[${index}]`, usage, USAGES);
     if (seen.has(usage)) errors.duplicate(`spec.usages[${index}]`, usage);
     seen.add(usage);
   }
@@ -43,8 +50,7 @@ function validateRequestText(errors: FieldErrors, request: string | undefined): 
     parseRequest(request ?? '');
   } catch (error) {
     if (!(error instanceof CertificateRequestError)) throw error;
-    const bytes = [...Buffer.from(request ?? '', 'base64')].map((byte) => `0x${byte.toString(16)}`);
-    errors.invalidText('spec.request', `[]byte{${bytes.join(', ')}}`, error.message);
+    errors.invalid('spec.request', request, error.message);
   }
 }
 
@@ -56,20 +62,17 @@ function validateSignerName(errors: FieldErrors, name: string | undefined): void
   }
   const slash = name.indexOf('/');
   const [domain, path] = [name.slice(0, slash), name.slice(slash + 1)];
-  if (slash < 0 || path === '') {
-    errors.invalid(field, name, 'must be a fully qualified domain and path of the form "example.com/signer-name"');
+  if (slash < 0 || path === '' || path.includes('/')) {
+    errors.invalid(field, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'");
     return;
   }
   if (!domain.includes('.'))
     errors.invalid(field, domain, 'should be a domain with at least two segments separated by dots');
   else for (const detail of dns1123Subdomain(domain)) errors.invalid(field, domain, detail);
-  for (const segment of path.split('/')) {
-    if (PATH_SEGMENT.test(segment)) continue;
-    errors.invalid(
-      field,
-      segment,
-      "must consist of alphanumeric characters or '-', and must start and end with an alphanumeric character",
-    );
+  if (!PATH_SEGMENT.test(path)) {
+    const text =
+      "must consist of alphanumeric characters or '-', and must start and end with an alphanumeric character";
+    errors.invalid(field, path, text);
   }
   if (name.length > MAX_SIGNER_NAME) errors.tooLong(field, MAX_SIGNER_NAME);
 }

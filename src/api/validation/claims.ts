@@ -1,7 +1,7 @@
 /** Rules of PersistentVolumeClaims, and what they share with volumes. */
-import { dns1123Subdomain } from '../names.js';
+import { dns1123Label, dns1123Subdomain, qualifiedName } from '../names.js';
 import { parseQuantity } from '../quantity.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { strictEqual } from '../strategy/equality.js';
 import type { PersistentVolumeClaim, PersistentVolumeClaimSpec } from '../types/core-v1.js';
 import { lineDifference } from './difference.js';
 import type { FieldErrors } from './field-errors.js';
@@ -51,9 +51,13 @@ export function validateClaimSpec(errors: FieldErrors, at: string, spec: Sent<Pe
   errors.oneOf(`${at}.volumeMode`, spec.volumeMode, VOLUME_MODES);
   validateDataSource(errors, `${at}.dataSource`, spec.dataSource);
   validateDataSource(errors, `${at}.dataSourceRef`, spec.dataSourceRef);
+  errors.optionalName(`${at}.volumeAttributesClassName`, spec.volumeAttributesClassName, dns1123Subdomain);
   const { dataSource, dataSourceRef } = spec;
-  if (dataSource !== undefined && dataSourceRef !== undefined && !semanticEqual(dataSource, dataSourceRef)) {
-    errors.invalid(at, `${at}.dataSource`, 'must match dataSourceRef');
+  errors.optionalName(`${at}.dataSourceRef.namespace`, dataSourceRef?.namespace, dns1123Label);
+  if (dataSource === undefined || dataSourceRef === undefined) return;
+  if (dataSourceRef.namespace) errors.invalid(at, {}, 'may not be specified when dataSourceRef.namespace is specified');
+  else if ((['apiGroup', 'kind', 'name'] as const).some((part) => dataSource[part] !== dataSourceRef[part])) {
+    errors.invalid(at, {}, 'must match dataSourceRef');
   }
 }
 
@@ -93,7 +97,7 @@ export function validateClaimUpdate(
   old: Sent<PersistentVolumeClaim>,
 ): void {
   const compared = withOldMutable(claim, old);
-  if (!semanticEqual(compared, old.spec)) {
+  if (!strictEqual(compared, old.spec)) {
     const text =
       'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims\n';
     errors.forbidden('spec', text + lineDifference(compared, old.spec ?? {}));
@@ -101,10 +105,31 @@ export function validateClaimUpdate(
   validateClaimAttributesUpdate(errors, claim, old);
   const size = storageOf(claim.spec?.resources?.requests);
   const granted = storageOf(old.status?.capacity);
-  if (size.compare(storageOf(old.spec?.resources?.requests)) < 0 && (granted.isZero || size.compare(granted) <= 0)) {
+  if (size.compare(storageOf(old.spec?.resources?.requests)) < 0 && size.compare(granted) <= 0) {
     errors.forbidden('spec.resources.requests.storage', 'field can not be less than status.capacity');
   }
   if (claim.spec?.volumeMode !== old.spec?.volumeMode) {
-    errors.immutable('spec.volumeMode', claim.spec?.volumeMode);
+    errors.immutable('volumeMode', claim.spec?.volumeMode);
+  }
+  const [annotation, before] = [claim, old].map(({ metadata }) => metadata?.annotations?.[CLASS_ANNOTATION] ?? '');
+  const movedToField = annotation === '' && claim.spec?.storageClassName === before;
+  if (annotation !== before && !movedToField) errors.immutable(`metadata.annotations.${CLASS_ANNOTATION}`, annotation);
+}
+
+function validateResourceKeys(errors: FieldErrors, field: string, byResource: object | undefined): void {
+  for (const name of Object.keys(byResource ?? {})) {
+    if (!errors.passes(() => errors.check(field, name, qualifiedName)) || name.includes('/')) continue;
+    errors.oneOf(field, name, ['storage']);
+  }
+}
+
+export function validateClaimStatus(errors: FieldErrors, { status = {} }: Sent<PersistentVolumeClaim>): void {
+  validateResourceKeys(errors, 'status.allocatedResourceStatuses', status.allocatedResourceStatuses);
+  validateResourceKeys(errors, 'status.allocatedResources', status.allocatedResources);
+  for (const list of ['capacity', 'allocatedResources'] as const) {
+    for (const [name, amount = 0] of Object.entries(status[list] ?? {})) {
+      if (!parseQuantity(amount).isNegative) continue;
+      errors.invalidText(`status.${list}[${name}]`, String(amount), 'must be a valid resource quantity');
+    }
   }
 }

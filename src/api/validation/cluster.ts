@@ -1,11 +1,13 @@
 /** Rules of ConfigMaps, Secrets, Namespaces, Nodes and Leases. */
+import { isRecord } from '../../base/is-record.js';
 import { ownValue } from '../../base/own-value.js';
 import { configMapKey, labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly } from '../object.js';
+import { parseQuantity } from '../quantity.js';
 import { semanticEqual } from '../strategy/equality.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { ConfigMap, Namespace, Node, Secret } from '../types/core-v1.js';
-import { validateCidr, validateIp } from './addresses.js';
+import { validateCidr, validateDualStack, validateIp } from './addresses.js';
 import type { FieldErrors } from './field-errors.js';
 import { hasOwnProviderId } from '../cloud-nodes.js';
 
@@ -55,10 +57,9 @@ const SECRET_KEYS: Readonly<Record<string, readonly string[]>> = {
   'kubernetes.io/tls': ['tls.crt', 'tls.key'],
 };
 
-function isJson(base64: string): boolean {
+function isJsonObject(base64: string): boolean {
   try {
-    JSON.parse(Buffer.from(base64, 'base64').toString('utf8'));
-    return true;
+    return isRecord(JSON.parse(Buffer.from(base64, 'base64').toString('utf8')) ?? {});
   } catch {
     return false;
   }
@@ -84,8 +85,8 @@ export function validateSecret(errors: FieldErrors, secret: DeepReadonly<Secret>
   for (const key of ownValue(SECRET_KEYS, type) ?? []) {
     const value = data[key];
     if (value === undefined) errors.required(`data[${key}]`);
-    else if (key.startsWith('.docker') && !isJson(value)) {
-      errors.invalid(`data[${key}]`, '<secret contents redacted>', 'invalid character in the JSON of the secret');
+    else if (key.startsWith('.docker') && !isJsonObject(value)) {
+      errors.invalid(`data[${key}]`, '<secret contents redacted>', 'must be a JSON object');
     }
   }
 }
@@ -108,17 +109,24 @@ export function validateNamespace(errors: FieldErrors, { spec }: DeepReadonly<Na
   }
 }
 
+export function validateNamespaceStatus(errors: FieldErrors, { metadata, status }: DeepReadonly<Namespace>): void {
+  const [phase, when] = metadata?.deletionTimestamp ? ['Terminating', 'not empty'] : ['Active', 'empty'];
+  if (status?.phase === undefined || status.phase === phase) return;
+  errors.invalid('status.Phase', status.phase, `may only be '${phase}' if \`deletionTimestamp\` is ${when}`);
+}
+
 function validateTaints(errors: FieldErrors, node: DeepReadonly<Node>): void {
   const seen = new Set<string>();
   (node.spec?.taints ?? []).forEach(({ key, value, effect }, index) => {
-    const at = `spec.taints[${index}]`;
+    // Not where they are, but what upstream says.
+    const at = `metadata.taints[${index}]`;
     errors.check(`${at}.key`, key ?? '', qualifiedName);
     if (value) errors.check(`${at}.value`, value, labelValue);
     if (!effect) errors.required(`${at}.effect`);
     else errors.oneOf(`${at}.effect`, effect, ['NoSchedule', 'PreferNoSchedule', 'NoExecute']);
     const id = `${key}:${effect}`;
     if (seen.has(id)) {
-      errors.duplicate(at, { key, value, effect });
+      errors.duplicate(at, { key, value, effect }, 'taints must be unique by key and effect pair');
     }
     seen.add(id);
   });
@@ -134,9 +142,15 @@ export function validateNode(errors: FieldErrors, node: DeepReadonly<Node>): voi
     if (type === 'InternalIP' || type === 'ExternalIP')
       validateIp(errors, `status.addresses[${index}].address`, address);
   });
-  const { podCIDR, podCIDRs = [] } = node.spec ?? {};
+  const { podCIDRs = [] } = node.spec ?? {};
   podCIDRs.forEach((cidr, index) => validateCidr(errors, `spec.podCIDRs[${index}]`, cidr));
-  if (podCIDR && podCIDR !== podCIDRs[0]) validateCidr(errors, 'spec.podCIDR', podCIDR);
+  validateDualStack(errors, 'spec.podCIDRs', podCIDRs, 'CIDR');
+  for (const list of ['capacity', 'allocatable'] as const) {
+    for (const [name, amount] of Object.entries(node.status?.[list] ?? {})) {
+      if (!parseQuantity(amount).isNegative) continue;
+      errors.invalid(`status.${list}.${name}`, String(amount), 'must be greater than or equal to 0');
+    }
+  }
 }
 
 export function validateNodeUpdate(errors: FieldErrors, node: DeepReadonly<Node>, old: DeepReadonly<Node>): void {
@@ -144,6 +158,7 @@ export function validateNodeUpdate(errors: FieldErrors, node: DeepReadonly<Node>
   if (before.length > 0 && !semanticEqual(node.spec?.podCIDRs, before)) {
     errors.forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid');
   }
+  if (node.spec?.externalID !== old.spec?.externalID) errors.forbidden('spec.externalID', 'may not be updated');
   const providerId = old.spec?.providerID;
   if (providerId && !hasOwnProviderId(old) && node.spec?.providerID !== providerId) {
     errors.forbidden('spec.providerID', 'node updates may not change providerID except from "" to valid');

@@ -1,5 +1,13 @@
 /** Rules of containers (core/v1 `validateContainers`): names, ports, env, mounts, probes, hooks. */
-import { configMapKey, dns1123Label, envVarName, httpHeaderName, portName, portNumber } from '../names.js';
+import {
+  configMapKey,
+  dns1123Label,
+  dns1123Subdomain,
+  envVarName,
+  httpHeaderName,
+  portName,
+  portNumber,
+} from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import type { Container, EnvVar, HTTPGetAction, LifecycleHandler, Probe } from '../types/core-v1.js';
 import { validateIp } from './addresses.js';
@@ -26,6 +34,7 @@ function validatePorts(errors: FieldErrors, field: string, ports: ReadContainer[
     if (!port.containerPort) errors.required(`${at}.containerPort`);
     else checkNumber(errors, `${at}.containerPort`, port.containerPort);
     if (port.hostPort) checkNumber(errors, `${at}.hostPort`, port.hostPort);
+    // Kubernetes only warns of this one, which ends up in the rules of a firewall.
     if (port.hostIP) validateIp(errors, `${at}.hostIP`, port.hostIP);
     if (!port.protocol) errors.required(`${at}.protocol`);
     else errors.oneOf(`${at}.protocol`, port.protocol, PROTOCOLS);
@@ -42,6 +51,8 @@ export function validatePortReference(errors: FieldErrors, field: string, port: 
   else checkNumber(errors, field, port ?? 0);
 }
 
+const ENV_SOURCES = ['fieldRef', 'resourceFieldRef', 'configMapKeyRef', 'secretKeyRef', 'fileKeyRef'] as const;
+
 function validateEnv(errors: FieldErrors, field: string, env: DeepReadonly<EnvVar[]> | undefined): void {
   (env ?? []).forEach((variable, index) => {
     const at = `${field}[${index}]`;
@@ -49,14 +60,11 @@ function validateEnv(errors: FieldErrors, field: string, env: DeepReadonly<EnvVa
     else errors.check(`${at}.name`, variable.name, envVarName);
     const { valueFrom } = variable;
     if (valueFrom === undefined) return;
-    const sources = [valueFrom.fieldRef, valueFrom.resourceFieldRef, valueFrom.configMapKeyRef, valueFrom.secretKeyRef];
-    const count = sources.filter((source) => source !== undefined).length;
+    const count = ENV_SOURCES.filter((source) => valueFrom[source] !== undefined).length;
     if (count === 0) {
-      errors.invalid(
-        `${at}.valueFrom`,
-        '',
-        'must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` or `secretKeyRef`',
-      );
+      const text =
+        'must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`';
+      errors.invalid(`${at}.valueFrom`, '', text);
     } else if (variable.value) {
       errors.invalid(`${at}.valueFrom`, '', 'may not be specified when `value` is not empty');
     } else if (count > 1) {
@@ -65,7 +73,7 @@ function validateEnv(errors: FieldErrors, field: string, env: DeepReadonly<EnvVa
     for (const source of ['configMapKeyRef', 'secretKeyRef'] as const) {
       const reference = valueFrom[source];
       if (reference === undefined) continue;
-      if (!reference.name) errors.required(`${at}.valueFrom.${source}.name`);
+      errors.check(`${at}.valueFrom.${source}.name`, reference.name ?? '', dns1123Subdomain);
       if (!reference.key) errors.required(`${at}.valueFrom.${source}.key`);
       else errors.check(`${at}.valueFrom.${source}.key`, reference.key, configMapKey);
     }
@@ -82,12 +90,12 @@ function validateEnvFrom(errors: FieldErrors, field: string, sources: ReadContai
     const at = `${field}[${index}]`;
     if (prefix) errors.check(`${at}.prefix`, prefix, envVarName);
     if (configMapRef === undefined && secretRef === undefined) {
-      errors.invalid(at, '', 'must specify one of: `configMapRef` or `secretRef`');
+      errors.invalid(field, '', 'must specify one of: `configMapRef` or `secretRef`');
     } else if (configMapRef !== undefined && secretRef !== undefined) {
-      errors.invalid(at, '', 'may not have more than one field specified at a time');
+      errors.invalid(field, '', 'may not have more than one field specified at a time');
     }
-    if (configMapRef !== undefined && !configMapRef.name) errors.required(`${at}.configMapRef.name`);
-    if (secretRef !== undefined && !secretRef.name) errors.required(`${at}.secretRef.name`);
+    if (configMapRef) errors.requiredName(`${at}.configMapRef.name`, configMapRef.name, dns1123Subdomain);
+    if (secretRef) errors.requiredName(`${at}.secretRef.name`, secretRef.name, dns1123Subdomain);
   });
 }
 
@@ -96,28 +104,31 @@ const PROPAGATIONS = ['Bidirectional', 'HostToContainer', 'None'];
 function validateMounts(errors: FieldErrors, field: string, container: ReadContainer, volumes: VolumeNames): void {
   const paths = new Set<string>();
   const devices = new Set(container.volumeDevices?.map(({ devicePath }) => devicePath));
+  const deviceNames = new Set(container.volumeDevices?.map(({ name }) => name));
   container.volumeMounts?.forEach((mount, index) => {
     const at = `${field}[${index}]`;
     if (!mount.name) errors.required(`${at}.name`);
-    else if (!volumes.has(mount.name)) errors.notFound(`${at}.name`, mount.name);
+    if (!volumes.has(mount.name)) errors.notFound(`${at}.name`, mount.name ?? '');
+    if (deviceNames.has(mount.name))
+      errors.invalid(`${at}.name`, mount.name, 'must not already exist in volumeDevices');
     if (!mount.mountPath) errors.required(`${at}.mountPath`);
     if (paths.has(mount.mountPath)) errors.invalid(`${at}.mountPath`, mount.mountPath, 'must be unique');
     paths.add(mount.mountPath);
     if (devices.has(mount.mountPath)) {
       errors.invalid(`${at}.mountPath`, mount.mountPath, 'must not already exist as a path in volumeDevices');
     }
-    if (mount.subPath) validateLocalPath(errors, `${at}.subPath`, mount.subPath);
+    if (mount.subPath) validateLocalPath(errors, `${field}.subPath`, mount.subPath);
     if (mount.subPathExpr) {
       if (mount.subPath) {
         errors.invalid(`${at}.subPathExpr`, mount.subPathExpr, 'subPathExpr and subPath are mutually exclusive');
       }
-      validateLocalPath(errors, `${at}.subPathExpr`, mount.subPathExpr);
+      validateLocalPath(errors, `${field}.subPathExpr`, mount.subPathExpr);
     }
     if (mount.mountPropagation === undefined) return;
-    errors.oneOf(`${at}.mountPropagation`, mount.mountPropagation, PROPAGATIONS);
+    errors.oneOf(`${field}.mountPropagation`, mount.mountPropagation, PROPAGATIONS);
     if (mount.mountPropagation === 'Bidirectional' && container.securityContext?.privileged !== true) {
       const text = 'Bidirectional mount propagation is available only to privileged containers';
-      errors.forbidden(`${at}.mountPropagation`, text);
+      errors.forbidden(`${field}.mountPropagation`, text);
     }
   });
 }
@@ -126,11 +137,12 @@ function validateDevices(errors: FieldErrors, field: string, container: ReadCont
   const paths = new Set<string>();
   const names = new Set<string>();
   const mounted = new Set(container.volumeMounts?.map(({ name }) => name));
+  const mountPaths = new Set(container.volumeMounts?.map(({ mountPath }) => mountPath));
   container.volumeDevices?.forEach(({ name, devicePath }, index) => {
     const at = `${field}[${index}]`;
     if (!name) errors.required(`${at}.name`);
-    else if (names.has(name)) errors.invalid(`${at}.name`, name, 'must be unique');
-    else if (!volumes.has(name)) errors.notFound(`${at}.name`, name);
+    if (names.has(name)) errors.invalid(`${at}.name`, name, 'must be unique');
+    if (!volumes.has(name)) errors.notFound(`${at}.name`, name ?? '');
     else if (volumes.get(name) !== 'claim') {
       errors.invalid(
         `${at}.name`,
@@ -144,6 +156,9 @@ function validateDevices(errors: FieldErrors, field: string, container: ReadCont
       errors.invalid(`${at}.devicePath`, devicePath, 'can not contain backsteps ("..")');
     }
     if (mounted.has(name)) errors.invalid(`${at}.name`, name, 'must not already exist in volumeMounts');
+    if (mountPaths.has(devicePath)) {
+      errors.invalid(`${at}.devicePath`, devicePath, 'must not already exist as a path in volumeMounts');
+    }
     names.add(name);
     paths.add(devicePath);
   });
@@ -153,10 +168,10 @@ function validateHttpGet(errors: FieldErrors, field: string, get: DeepReadonly<H
   if (!get.path) errors.required(`${field}.path`);
   validatePortReference(errors, `${field}.port`, get.port);
   errors.oneOf(`${field}.scheme`, get.scheme, ['HTTP', 'HTTPS']);
-  (get.httpHeaders ?? []).forEach((header, index) => {
-    errors.check(`${field}.httpHeaders[${index}].name`, header.name ?? '', httpHeaderName);
-  });
+  for (const { name } of get.httpHeaders ?? []) errors.check(`${field}.httpHeaders`, name ?? '', httpHeaderName);
 }
+
+const HANDLERS = ['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const;
 
 function validateHandler(
   errors: FieldErrors,
@@ -164,22 +179,19 @@ function validateHandler(
   handler: DeepReadonly<LifecycleHandler & Probe>,
   graceSeconds = 0,
 ): void {
-  const kinds = ['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const;
-  let found = 0;
-  for (const kind of kinds) {
-    if (handler[kind] === undefined) continue;
-    if (found++ > 0) errors.forbidden(`${field}.${kind}`, 'may not specify more than 1 handler type');
+  const [, ...extra] = HANDLERS.filter((kind) => handler[kind] !== undefined);
+  const { exec, httpGet, tcpSocket, grpc, sleep } = handler;
+  if (exec) {
+    if ((exec.command ?? []).length === 0) errors.required(`${field}.exec.command`);
+  } else if (httpGet) validateHttpGet(errors, `${field}.httpGet`, httpGet);
+  else if (tcpSocket) validatePortReference(errors, `${field}.tcpSocket.port`, tcpSocket.port);
+  else if (grpc) checkNumber(errors, `${field}.grpc.port`, grpc.port ?? 0);
+  else if (!sleep) errors.required(field, 'must specify a handler type');
+  else if (sleep.seconds < 0 || sleep.seconds > graceSeconds) {
+    const text = `must be non-negative and less than terminationGracePeriodSeconds (${graceSeconds})`;
+    errors.invalid(`${field}.sleep`, sleep.seconds, text);
   }
-  if (found === 0) errors.required(field, 'must specify a handler type');
-  if (handler.exec !== undefined && (handler.exec.command ?? []).length === 0) errors.required(`${field}.exec.command`);
-  if (handler.httpGet !== undefined) validateHttpGet(errors, `${field}.httpGet`, handler.httpGet);
-  if (handler.tcpSocket !== undefined) validatePortReference(errors, `${field}.tcpSocket.port`, handler.tcpSocket.port);
-  const seconds = handler.sleep?.seconds;
-  if (seconds !== undefined && (seconds <= 0 || seconds > graceSeconds)) {
-    const text = `must be greater than 0 and less than terminationGracePeriodSeconds (${graceSeconds}). Enable PodLifecycleSleepActionAllowZero feature gate for zero sleep.`;
-    errors.invalid(`${field}.sleep`, seconds, text);
-  }
-  if (handler.grpc !== undefined) checkNumber(errors, `${field}.grpc.port`, handler.grpc.port ?? 0);
+  for (const kind of extra) errors.forbidden(`${field}.${kind}`, 'may not specify more than 1 handler type');
 }
 
 function validateProbe(
@@ -260,9 +272,8 @@ export function validateContainer(
     names.add(name);
   }
   if (!image) errors.required(`${at}.image`);
-  else if (image !== image.trim()) errors.invalid(`${at}.image`, image, 'must not have leading or trailing whitespace');
   errors.oneOf(`${at}.imagePullPolicy`, container.imagePullPolicy, PULL_POLICIES);
-  errors.oneOf(`${at}.terminationMessagePolicy`, container.terminationMessagePolicy, ['FallbackToLogsOnError', 'File']);
+  errors.oneOf(`${at}.terminationMessagePolicy`, container.terminationMessagePolicy, ['File', 'FallbackToLogsOnError']);
   if (container.restartPolicy !== undefined && (!role.init || container.restartPolicy !== 'Always')) {
     if (role.init) errors.notSupported(`${at}.restartPolicy`, container.restartPolicy, ['Always']);
     else errors.forbidden(`${at}.restartPolicy`, 'may not be set for non-init containers');

@@ -1,6 +1,6 @@
 /** What differs between two versions of a spec, for the texts of refused updates. */
 import { stringifyJson } from '../../base/json.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { strictEqual } from '../strategy/equality.js';
 import { isRecord } from '../../base/is-record.js';
 
 /** The fields that differ, as deep as they can be named: the old value on a line, then the new one, where there is one. */
@@ -9,7 +9,8 @@ export function lineDifference(now: object, before: object): string {
 }
 
 function* differences(path: string, now: unknown, before: unknown): Generator<string> {
-  if (semanticEqual(now, before)) return;
+  const name = path.slice(path.lastIndexOf('.') + 1);
+  if (strictEqual({ [name]: now }, { [name]: before })) return;
   if (isRecord(now) && isRecord(before)) {
     for (const key of [...new Set([...Object.keys(now), ...Object.keys(before)])].toSorted()) {
       yield* differences(path === '' ? key : `${path}.${key}`, now[key], before[key]);

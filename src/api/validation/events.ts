@@ -1,6 +1,6 @@
 /** Rules of Events: lax for the core API, strict for `events.k8s.io`. Both are checked in the core form. */
 import { qualifiedName } from '../names.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { sameField, strictEqual } from '../strategy/equality.js';
 import type { Event } from '../types/core-v1.js';
 import type { FieldErrors } from './field-errors.js';
 import type { Sent } from './sent.js';
@@ -18,10 +18,11 @@ function validateCommon(errors: FieldErrors, event: Sent<Event>, reporting: stri
     if (!fits) errors.invalid('involvedObject.namespace', namespace, 'does not match event.namespace');
     return;
   }
-  if (namespace === '' ? own !== 'default' && own !== 'kube-system' : own !== namespace) {
+  if (namespace === '' && own !== 'default' && own !== 'kube-system') {
     errors.invalid('involvedObject.namespace', namespace, 'does not match event.namespace');
   }
-  errors.requiredName(reporting, event.reportingComponent, qualifiedName);
+  errors.present(reporting, event.reportingComponent);
+  errors.check(reporting, event.reportingComponent ?? '', qualifiedName);
   for (const field of ['reportingInstance', 'action', 'reason'] as const) {
     const text = event[field];
     if (errors.present(field, text) && text.length > MAX_TEXT) {
@@ -36,9 +37,16 @@ function validateCommon(errors: FieldErrors, event: Sent<Event>, reporting: stri
 export const validateEvent = (errors: FieldErrors, event: Sent<Event>) =>
   validateCommon(errors, event, 'reportingComponent');
 
+function validateSeries(errors: FieldErrors, { series }: Sent<Event>): void {
+  if (series === undefined) return;
+  if ((series.count ?? 0) < 2) errors.invalid('series.count', '', 'should be at least 2');
+  if (!series.lastObservedTime) errors.required('series.lastObservedTime');
+}
+
 /** An Event that is created through `events.k8s.io/v1`, in its core form. */
 export function validateStrictEvent(errors: FieldErrors, event: Sent<Event>): void {
   validateCommon(errors, event, 'reportingController');
+  validateSeries(errors, event);
   if (event.eventTime === undefined || event.eventTime === null) errors.required('eventTime');
   if (event.type !== 'Normal' && event.type !== 'Warning')
     errors.invalid('type', '', `has invalid value: ${event.type ?? ''}`);
@@ -64,12 +72,12 @@ const FROZEN = [
   'count',
   'related',
 ] as const;
-/** Fields that are called otherwise in error texts. */
-const FROZEN_NAMES: Readonly<Record<string, string>> = { reportingComponent: 'reportingController', message: 'note' };
 
 /** All but the series (and metadata) stays, when the change comes through `events.k8s.io/v1`. */
 export function validateStrictEventUpdate(errors: FieldErrors, event: Sent<Event>, old: Sent<Event>): void {
+  if (!strictEqual(event.series, old.series) || !event.series !== !old.series) validateSeries(errors, event);
   for (const field of FROZEN) {
-    if (!semanticEqual(event[field], old[field])) errors.immutable(FROZEN_NAMES[field] ?? field, event[field]);
+    if (sameField(event, old, field)) continue;
+    errors.immutable(field === 'reportingComponent' ? 'reportingController' : field, event[field] ?? '');
   }
 }

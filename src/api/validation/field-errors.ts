@@ -1,6 +1,7 @@
 /** Collects the errors of one validation, worded as apimachinery's `field.Error`. */
 import { stringifyJson } from '../../base/json.js';
 import type { FieldError } from '../errors.js';
+import { ServedRelease, type Features } from '../features/gates.js';
 import type { NameCheck } from '../names.js';
 
 const quote = (text: string) => JSON.stringify(text);
@@ -12,17 +13,20 @@ function shown(value: unknown): string {
   return stringifyJson(value);
 }
 
-/** `map[string]string{"a":"b"}`: how Go prints label maps. */
-export function goMap(map: Readonly<Record<string, string>> | undefined): string {
-  if (map === undefined) return 'map[string]string(nil)';
-  const entries = Object.keys(map)
-    .toSorted()
-    .map((key) => `${quote(key)}:${quote(map[key] ?? '')}`);
-  return `map[string]string{${entries.join(', ')}}`;
-}
+const NEWEST = new ServedRelease();
 
 export class FieldErrors {
   readonly list: FieldError[] = [];
+
+  /** `features`: what the cluster serves, for rules that depend on it. */
+  constructor(readonly features: Features = NEWEST) {}
+
+  /** Whether `check` adds no error. */
+  passes(check: () => void): boolean {
+    const before = this.list.length;
+    check();
+    return this.list.length === before;
+  }
 
   required(field: string, detail = ''): void {
     this.list.push({ type: 'FieldValueRequired', field, message: `Required value${detail && `: ${detail}`}` });
@@ -49,8 +53,18 @@ export class FieldErrors {
     });
   }
 
-  duplicate(field: string, value: unknown): void {
-    this.list.push({ type: 'FieldValueDuplicate', field, message: `Duplicate value: ${shown(value)}` });
+  duplicate(field: string, value: unknown, detail = ''): void {
+    const message = `Duplicate value: ${shown(value)}${detail && `: ${detail}`}`;
+    this.list.push({ type: 'FieldValueDuplicate', field, message });
+  }
+
+  /** Reports every value that occurred before; `fieldOf` gets its index. */
+  unique(values: readonly unknown[], fieldOf: (index: number) => string): void {
+    const seen = new Set<unknown>();
+    values.forEach((value, index) => {
+      if (seen.has(value)) this.duplicate(fieldOf(index), value);
+      seen.add(value);
+    });
   }
 
   forbidden(field: string, detail: string): void {
@@ -108,6 +122,11 @@ export class FieldErrors {
   /** Checks a text unless it is absent or empty. */
   optionalName(field: string, value: string | undefined, rule: NameCheck): void {
     if (value) this.check(field, value, rule);
+  }
+
+  /** Checks a text unless it is absent: an empty one is a value. */
+  givenName(field: string, value: string | undefined, rule: NameCheck): void {
+    if (value !== undefined) this.check(field, value, rule);
   }
 
   /** A text out of a set, which must be there. */

@@ -26,7 +26,7 @@ export const VOLUME_FIELDS: readonly string[] = [
   'metadata.uid',
 ];
 
-const KNOWN = new Set([...ENV_FIELDS, ...VOLUME_FIELDS]);
+const KNOWN = new Set([...ENV_FIELDS, ...VOLUME_FIELDS, 'spec.restartPolicy', 'spec.schedulerName', 'status.phase']);
 const SUBSCRIPT = /^(metadata\.(?:labels|annotations))\['(.*)'\]$/;
 
 export function validateFieldRef(
@@ -35,14 +35,17 @@ export function validateFieldRef(
   ref: Sent<ObjectFieldSelector>,
   supported: readonly string[],
 ): void {
-  const path = ref.fieldPath ?? '';
+  // The name that `spec.nodeName` once had.
+  const path = ref.fieldPath === 'spec.host' ? 'spec.nodeName' : (ref.fieldPath ?? '');
   const at = `${field}.fieldPath`;
   if (path === '') {
     errors.required(at);
     return;
   }
   const [, , key] = SUBSCRIPT.exec(path) ?? [];
-  if (key !== undefined) {
+  if (ref.apiVersion && ref.apiVersion !== 'v1') {
+    errors.invalid(at, path, `error converting fieldPath: unsupported pod version: ${ref.apiVersion}`);
+  } else if (key !== undefined) {
     const checked = path.startsWith('metadata.annotations') ? key.toLowerCase() : key;
     for (const detail of qualifiedName(checked)) errors.invalid(field, key, detail);
   } else if (!KNOWN.has(path)) {
@@ -76,13 +79,13 @@ export function validateResourceFieldRef(
     errors.notSupported(`${field}.resource`, resource, RESOURCES);
   }
   if (divisor === undefined || String(divisor) === '0') return;
-  const allowed = DIVISORS[resource.endsWith('.cpu') ? 'cpu' : 'memory'] ?? [];
-  if (!allowed.includes(String(divisor))) {
-    const what = resource.split('.').at(-1);
-    errors.invalid(
-      `${field}.divisor`,
-      ref.resource,
-      `only divisor's values ${allowed.join(', ')} are supported with the ${what} resource`,
-    );
-  }
+  const what = /^(?:limits|requests)\.(cpu$|memory$|ephemeral-storage$|hugepages-)/.exec(resource)?.[1];
+  const allowed = DIVISORS[what === 'cpu' ? 'cpu' : 'memory'] ?? [];
+  if (what === undefined || allowed.includes(String(divisor))) return;
+  const values = allowed.join(what === 'cpu' ? ' and ' : ', ');
+  errors.invalid(
+    `${field}.divisor`,
+    resource,
+    `only divisor's values ${values} are supported with the ${what} resource`,
+  );
 }

@@ -15,7 +15,7 @@ import type { Sent } from './sent.js';
 const MAX_PRECEDENCE = 10_000;
 const MAX_QUEUES = 10 * 1000 * 1000;
 const KINDS = { User: 'user', Group: 'group', ServiceAccount: 'serviceAccount' } as const;
-const VERBS = ['*', 'create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'proxy', 'update', 'watch'];
+const VERBS = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'proxy', 'update', 'watch'];
 
 function validateSubject(errors: FieldErrors, at: string, subject: Sent<Subject>): void {
   const kind = subject.kind ?? '';
@@ -31,10 +31,10 @@ function validateSubject(errors: FieldErrors, at: string, subject: Sent<Subject>
       errors.forbidden(`${at}.${other}`, `${other} is forbidden when subject kind is not '${needed}'`);
     }
   }
-  if (subject.user !== undefined) errors.present(`${at}.user.name`, subject.user.name);
-  if (subject.group !== undefined) errors.present(`${at}.group.name`, subject.group.name);
+  if (kind === 'User' && subject.user) errors.present(`${at}.user.name`, subject.user.name);
+  if (kind === 'Group' && subject.group) errors.present(`${at}.group.name`, subject.group.name);
   const { serviceAccount } = subject;
-  if (serviceAccount === undefined) return;
+  if (kind !== 'ServiceAccount' || serviceAccount === undefined) return;
   if (errors.present(`${at}.serviceAccount.name`, serviceAccount.name) && serviceAccount.name !== '*') {
     errors.check(`${at}.serviceAccount.name`, serviceAccount.name, dns1123Subdomain);
   }
@@ -74,13 +74,13 @@ function validateResourceRule(errors: FieldErrors, at: string, rule: Sent<Resour
 
 function validateUrlRule(errors: FieldErrors, at: string, rule: Sent<NonResourcePolicyRule>): void {
   const { verbs = [], nonResourceURLs = [] } = rule;
-  validateList(errors, `${at}.verbs`, verbs, 'verbs must contain at least one value');
+  validateVerbs(errors, `${at}.verbs`, verbs, VERBS);
   const field = `${at}.nonResourceURLs`;
   validateList(errors, field, nonResourceURLs, 'nonResourceURLs must contain at least one value');
   if (nonResourceURLs.includes('*')) return;
   nonResourceURLs.forEach((url, index) => {
-    if (url === '') errors.required(`${field}[${index}]`, 'nonResourceURLs must contain at least one value');
-    else if (!url.startsWith('/')) errors.invalid(`${field}[${index}]`, url, "must start with '/'");
+    if (url === '') errors.invalid(`${field}[${index}]`, url, 'must not be empty');
+    else if (!url.startsWith('/')) errors.invalid(`${field}[${index}]`, url, 'must start with slash');
     else if (url.slice(0, -1).includes('*')) {
       errors.invalid(`${field}[${index}]`, url, 'wildcard can only do suffix matching');
     }
@@ -98,7 +98,7 @@ export function validateFlowSchema(errors: FieldErrors, { metadata, spec = {} }:
   }
   if (spec.distinguisherMethod !== undefined) {
     const field = 'spec.distinguisherMethod.type';
-    errors.requiredOneOf(field, spec.distinguisherMethod.type, ['ByNamespace', 'ByUser']);
+    errors.oneOf(field, spec.distinguisherMethod.type ?? '', ['ByNamespace', 'ByUser']);
   }
   errors.requiredName(
     'spec.priorityLevelConfiguration.name',
@@ -153,8 +153,7 @@ function validateLimited(errors: FieldErrors, limited: Sent<LimitedPriorityLevel
     if (queuing === undefined) {
       errors.required(`${field}.queuing`, 'must not be empty if limited.limitResponse.type is Limited');
     } else validateQueuing(errors, `${field}.queuing`, queuing);
-  } else if (type === '') errors.required(`${field}.type`);
-  else errors.notSupported(`${field}.type`, type, ['Queue', 'Reject']);
+  } else errors.notSupported(`${field}.type`, type, ['Queue', 'Reject']);
 }
 
 export function validatePriorityLevel(
@@ -163,8 +162,8 @@ export function validatePriorityLevel(
 ): void {
   const { type = '', limited, exempt } = spec;
   const name = metadata?.name ?? '';
-  if (name === 'exempt' && type !== 'Exempt') {
-    errors.invalid('spec.type', type, "type must be 'Exempt' for the priority level named 'exempt'");
+  if ((name === 'exempt') !== (type === 'Exempt')) {
+    errors.invalid('spec.type', type, "must be 'Exempt' if and only if `name` is 'exempt'");
   }
   if (type === 'Exempt') {
     if (limited !== undefined) errors.forbidden('spec.limited', 'must be nil if the type is not Limited');
@@ -175,4 +174,12 @@ export function validatePriorityLevel(
     if (limited === undefined) errors.required('spec.limited', 'must not be empty when type is Limited');
     else validateLimited(errors, limited);
   } else errors.notSupported('spec.type', type, ['Exempt', 'Limited']);
+}
+
+/** Of both kinds. */
+export function validateFlowControlStatus(errors: FieldErrors, { status }: Sent<FlowSchema>): void {
+  const types = (status?.conditions ?? []).map(({ type = '' }) => type);
+  const fieldOf = (index: number) => `status.conditions[${index}].type`;
+  errors.unique(types, fieldOf);
+  types.forEach((type, index) => errors.present(fieldOf(index), type));
 }

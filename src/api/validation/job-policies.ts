@@ -53,7 +53,9 @@ export function validateFailurePolicy(errors: FieldErrors, at: string, spec: Spe
     const actions = ['Count', 'FailIndex', 'FailJob', 'Ignore'];
     if (rule.action === 'FailIndex' && spec.backoffLimitPerIndex === undefined) {
       errors.invalid(`${field}.action`, rule.action, 'requires the backoffLimitPerIndex to be set');
-    } else errors.requiredOneOf(`${field}.action`, rule.action, actions);
+    } else if (errors.present(`${field}.action`, rule.action, `valid values: ["${actions.join('" "')}"]`)) {
+      errors.oneOf(`${field}.action`, rule.action, actions);
+    }
     if (rule.onExitCodes !== undefined) {
       validateExitCodes(errors, `${field}.onExitCodes`, rule.onExitCodes, containers);
     }
@@ -73,27 +75,22 @@ export function validateFailurePolicy(errors: FieldErrors, at: string, spec: Spe
   });
 }
 
-/** How many indexes `0,2-4` names. Throws a text that says what is wrong with it. */
-function countIndexes(indexes: string, completions: number): number {
+/** How many indexes `0,2-4` names, or what is wrong with it. */
+export function countIndexes(indexes: string, completions: number): number | string {
   let total = 0;
   let last = -1;
-  for (const interval of indexes.split(',')) {
+  for (const interval of indexes === '' ? [] : indexes.split(',')) {
     const limits = interval.split('-');
-    if (limits.length > 2)
-      throw new Error(
-        `the fragment ${JSON.stringify(interval)} violates the requirement that an index interval can have at most two parts separated by '-'`,
-      );
-    const numbers = limits.map((text) => {
-      if (!/^[0-9]+$/.test(text))
-        throw new Error(`cannot convert string to integer for index: ${JSON.stringify(text)}`);
-      return Number(text);
-    });
-    const [first = 0, end = first] = numbers;
-    for (const value of numbers)
-      if (value >= completions) throw new Error(`too large index: ${JSON.stringify(String(value))}`);
-    if (last >= first) throw new Error(`non-increasing order, previous: ${last}, current: ${first}`);
-    if (limits.length === 2 && first >= end)
-      throw new Error(`non-increasing order, previous: ${first}, current: ${end}`);
+    if (limits.length > 2) {
+      return `the fragment ${JSON.stringify(interval)} violates the requirement that an index interval can have at most two parts separated by '-'`;
+    }
+    for (const text of limits) {
+      if (!/^\+?[0-9]+$/.test(text)) return `cannot convert string to integer for index: ${JSON.stringify(text)}`;
+      if (Number(text) >= completions) return `too large index: ${JSON.stringify(text)}`;
+    }
+    const [first = 0, end = first] = limits.map(Number);
+    if (last >= first) return `non-increasing order, previous: ${last}, current: ${first}`;
+    if (limits.length === 2 && first >= end) return `non-increasing order, previous: ${first}, current: ${end}`;
     total += end - first + 1;
     last = end;
   }
@@ -109,11 +106,10 @@ function validateSuccessRule(errors: FieldErrors, at: string, rule: DeepReadonly
   let named: number | undefined;
   if (succeededIndexes !== undefined) {
     if (succeededIndexes.length > MAX_INDEXES_BYTES) errors.tooLong(`${at}.succeededIndexes`, MAX_INDEXES_BYTES);
-    try {
-      named = countIndexes(succeededIndexes, completions);
-    } catch (error) {
-      const text = `error parsing succeededIndexes: ${(error as Error).message}`;
-      errors.invalid(`${at}.succeededIndexes`, succeededIndexes, text);
+    const count = countIndexes(succeededIndexes, completions);
+    named = typeof count === 'number' ? count : 0;
+    if (typeof count === 'string') {
+      errors.invalid(`${at}.succeededIndexes`, succeededIndexes, `error parsing succeededIndexes: ${count}`);
     }
   }
   if (succeededCount === undefined) return;

@@ -1,4 +1,5 @@
 /** The rules of ObjectMeta (apimachinery `api/validation`), for every kind. */
+import type { Features } from '../features/gates.js';
 import {
   dns1035Label,
   dns1123Label,
@@ -26,8 +27,10 @@ const cronJobName: NameCheck = (name) => [
 
 /** Kinds whose names are not DNS subdomains. */
 const NAME_RULES: Readonly<Record<string, NameCheck>> = {
+  '/Event': pathSegmentName,
   '/Namespace': dns1123Label,
-  '/Service': dns1035Label,
+  'apps/StatefulSet': dns1123Label,
+  'policy/PodDisruptionBudget': pathSegmentName,
   'apiregistration.k8s.io/APIService': pathSegmentName,
   'batch/CronJob': cronJobName,
   'networking.k8s.io/IPAddress': ipAddressName,
@@ -38,9 +41,14 @@ const NAME_RULES: Readonly<Record<string, NameCheck>> = {
   [`${RBAC}/RoleBinding`]: pathSegmentName,
 };
 
-/** The rule for the names of a kind. */
-export const nameRuleOf = ({ group, kind }: Pick<ResourceInfo, 'group' | 'kind'>): NameCheck =>
-  NAME_RULES[`${group}/${kind}`] ?? dns1123Subdomain;
+/** A Service's name may begin with a digit since KEP-5311. */
+export const serviceNameRule = (features: Features): NameCheck =>
+  features.has('RelaxedServiceNameValidation') ? dns1123Label : dns1035Label;
+
+function nameRuleOf({ group, kind, features }: ResourceInfo): NameCheck {
+  const key = `${group}/${kind}`;
+  return key === '/Service' ? serviceNameRule(features) : (NAME_RULES[key] ?? dns1123Subdomain);
+}
 
 export function validateLabels(
   errors: FieldErrors,
@@ -69,7 +77,13 @@ export function validateAnnotations(
 function validateOwners(errors: FieldErrors, field: string, metadata: DeepReadonly<ObjectMeta>): void {
   const controllers: string[] = [];
   for (const owner of metadata.ownerReferences ?? []) {
-    if (!owner.apiVersion) errors.invalid(`${field}.apiVersion`, owner.apiVersion ?? '', 'version must not be empty');
+    const apiVersion = owner.apiVersion ?? '';
+    const parts = apiVersion.split('/');
+    if (parts.length > 2 || !parts.at(-1))
+      errors.invalid(`${field}.apiVersion`, apiVersion, 'version must not be empty');
+    if (apiVersion === 'v1' && owner.kind === 'Event') {
+      errors.invalid(field, owner, '/v1, Kind=Event is disallowed from being an owner');
+    }
     if (!owner.kind) errors.invalid(`${field}.kind`, owner.kind ?? '', 'must not be empty');
     if (!owner.name) errors.invalid(`${field}.name`, owner.name ?? '', 'must not be empty');
     if (!owner.uid) errors.invalid(`${field}.uid`, owner.uid ?? '', 'must not be empty');
@@ -91,14 +105,14 @@ function validateFinalizers(
   finalizers: readonly string[] | undefined,
   core: boolean,
 ): void {
-  for (const name of finalizers ?? []) {
+  for (const [index, name] of (finalizers ?? []).entries()) {
     errors.check(field, name, qualifiedName);
     if (core && !name.includes('/') && !STANDARD_FINALIZERS.has(name)) {
-      errors.invalid(field, name, 'name is neither a standard finalizer name nor is it fully qualified');
+      errors.invalid(`${field}[${index}]`, name, 'name is neither a standard finalizer name nor is it fully qualified');
     }
   }
   if (finalizers?.includes('orphan') === true && finalizers.includes('foregroundDeletion')) {
-    errors.invalid(field, finalizers, 'finalizer foregroundDeletion and orphan cannot be both set');
+    errors.invalid(field, finalizers, 'finalizer orphan and foregroundDeletion cannot be both set');
   }
 }
 

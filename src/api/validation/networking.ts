@@ -1,7 +1,7 @@
 /** Rules of `networking.k8s.io`. */
 import ipaddr from 'ipaddr.js';
 import { isSubnet } from '../../base/ip-address.js';
-import { dns1035Label, dns1123Subdomain, portName, portNumber, wildcardSubdomain } from '../names.js';
+import { dns1123Label, dns1123Subdomain, pathSegmentName, portName, portNumber, wildcardSubdomain } from '../names.js';
 import { excessOf } from '../network-policy-limits.js';
 import type { LoadBalancerIngress, TypedLocalObjectReference } from '../types/core-v1.js';
 import type {
@@ -15,6 +15,7 @@ import type {
   NetworkPolicyPort,
 } from '../types/networking-v1.js';
 import { validateCidr, validateIp } from './addresses.js';
+import { serviceNameRule } from './metadata.js';
 import { domainPrefixedPath, validateLabelSelector } from './selectors.js';
 import type { FieldErrors } from './field-errors.js';
 import type { Sent } from './sent.js';
@@ -29,7 +30,7 @@ const MAX_CONTROLLER = 250;
 
 function validateServiceBackend(errors: FieldErrors, at: string, service: Sent<IngressServiceBackend>): void {
   const { name, port = {} } = service;
-  errors.requiredName(`${at}.service.name`, name, dns1035Label);
+  errors.requiredName(`${at}.service.name`, name, serviceNameRule(errors.features));
   if (port.name && port.number) errors.invalid(at, '', 'cannot set both port name & port number');
   else if (port.name) errors.check(`${at}.service.port.name`, port.name, portName);
   else if (port.number) {
@@ -39,8 +40,8 @@ function validateServiceBackend(errors: FieldErrors, at: string, service: Sent<I
 
 function validateReference(errors: FieldErrors, at: string, reference: Sent<TypedLocalObjectReference>): void {
   if (reference.apiGroup !== undefined) errors.check(`${at}.apiGroup`, reference.apiGroup, dns1123Subdomain);
-  errors.present(`${at}.kind`, reference.kind, 'kind is required');
-  errors.present(`${at}.name`, reference.name, 'name is required');
+  errors.requiredName(`${at}.kind`, reference.kind, pathSegmentName);
+  errors.requiredName(`${at}.name`, reference.name, pathSegmentName);
 }
 
 function validateBackend(errors: FieldErrors, at: string, backend: Sent<IngressBackend> | undefined): void {
@@ -54,8 +55,11 @@ function validateBackend(errors: FieldErrors, at: string, backend: Sent<IngressB
 
 function validatePath(errors: FieldErrors, at: string, entry: Sent<HTTPIngressPath>): void {
   const { path = '', pathType } = entry;
-  if (pathType === undefined) errors.required(`${at}.pathType`, 'pathType must be specified');
-  else if (pathType === 'Exact' || pathType === 'Prefix') {
+  if (pathType === undefined) {
+    errors.required(`${at}.pathType`, 'pathType must be specified');
+    return;
+  }
+  if (pathType === 'Exact' || pathType === 'Prefix') {
     if (!path.startsWith('/')) errors.invalid(`${at}.path`, path, 'must be an absolute path');
     if (path !== '') {
       for (const bad of BAD_SEQUENCES) {
@@ -76,7 +80,7 @@ const validateHost = (errors: FieldErrors, field: string, host: string) =>
 export function validateIngress(errors: FieldErrors, { spec }: Sent<Ingress>): void {
   const rules = spec?.rules ?? [];
   if (rules.length === 0 && spec?.defaultBackend === undefined) {
-    errors.invalidText('spec', '[]networking.IngressRule(nil)', 'either `defaultBackend` or `rules` must be specified');
+    errors.invalid('spec', null, 'either `defaultBackend` or `rules` must be specified');
   }
   if (spec?.defaultBackend !== undefined) validateBackend(errors, 'spec.defaultBackend', spec.defaultBackend);
   rules.forEach(({ host, http }, index) => {
@@ -98,11 +102,15 @@ export function validateIngress(errors: FieldErrors, { spec }: Sent<Ingress>): v
   }
 }
 
-/** The annotation and the field that replaced it cannot both be given. */
+/** The annotation and the field that replaced it must agree. */
 export function validateIngressCreate(errors: FieldErrors, { metadata, spec }: Sent<Ingress>): void {
   const annotation = metadata?.annotations?.[CLASS_ANNOTATION];
-  if (annotation !== undefined && spec?.ingressClassName !== undefined) {
-    errors.invalid(`annotations.${CLASS_ANNOTATION}`, annotation, 'can not be set when the class field is also set');
+  if (annotation !== undefined && spec?.ingressClassName !== undefined && annotation !== spec.ingressClassName) {
+    errors.invalid(
+      `annotations.${CLASS_ANNOTATION}`,
+      annotation,
+      'must match `ingressClassName` when both are specified',
+    );
   }
 }
 
@@ -135,6 +143,7 @@ export function validateIngressClass(errors: FieldErrors, { spec }: Sent<Ingress
   if (scope === undefined) errors.required(`${at}.scope`);
   else if (scope === 'Namespace') {
     if (namespace === undefined) errors.required(`${at}.namespace`, "`parameters.scope` is set to 'Namespace'");
+    errors.givenName(`${at}.namespace`, namespace, dns1123Label);
   } else if (scope === 'Cluster') {
     if (namespace !== undefined) errors.forbidden(`${at}.namespace`, "`parameters.scope` is set to 'Cluster'");
   } else errors.notSupported(`${at}.scope`, scope, ['Cluster', 'Namespace']);
@@ -164,7 +173,7 @@ function validatePolicyPort(errors: FieldErrors, at: string, entry: Sent<Network
     }
     errors.check(`${at}.port`, port, portName);
   } else if (endPort !== undefined) {
-    errors.invalid(`${at}.endPort`, endPort, 'must not be set when `port` is not specified');
+    errors.invalid(`${at}.endPort`, endPort, 'may not be specified when `port` is not specified');
   }
 }
 
@@ -176,10 +185,9 @@ function validateIpBlock(
   const { cidr, except = [] } = block;
   if (!errors.present(`${at}.cidr`, cidr)) return;
   const whole = validateCidr(errors, `${at}.cidr`, cidr);
-  if (whole === undefined) return;
   except.forEach((text, index) => {
     const part = validateCidr(errors, `${at}.except[${index}]`, text);
-    if (part !== undefined && (part === whole || !isSubnet(part, whole))) {
+    if (part !== undefined && (whole === undefined || part === whole || !isSubnet(part, whole))) {
       errors.invalid(`${at}.except[${index}]`, text, 'must be a strict subset of `cidr`');
     }
   });
@@ -212,5 +220,5 @@ export function validateNetworkPolicy(errors: FieldErrors, { spec }: Sent<Networ
     errors.invalid('spec.policyTypes', types, 'may not specify more than two policyTypes');
     return;
   }
-  types.forEach((type, index) => errors.oneOf(`spec.policyTypes[${index}]`, type, ['Egress', 'Ingress']));
+  types.forEach((type, index) => errors.oneOf(`spec.policyTypes[${index}]`, type, ['Ingress', 'Egress']));
 }

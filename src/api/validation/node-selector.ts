@@ -35,7 +35,6 @@ function validateRequirement(errors: FieldErrors, at: string, requirement: Sent<
       errors.invalid(`${at}.operator`, operator, 'not a valid selector operator');
   }
   errors.check(`${at}.key`, key, qualifiedName);
-  values.forEach((value, index) => errors.check(`${at}.values[${index}]`, value, labelValue));
 }
 
 function validateFieldRequirement(errors: FieldErrors, at: string, requirement: Sent<NodeSelectorRequirement>): void {
@@ -55,13 +54,20 @@ function validateFieldRequirement(errors: FieldErrors, at: string, requirement: 
   values.forEach((value, index) => errors.check(`${at}.values[${index}]`, value, dns1123Subdomain));
 }
 
-export function validateNodeSelectorTerm(errors: FieldErrors, at: string, term: Sent<NodeSelectorTerm>): void {
-  (term.matchExpressions ?? []).forEach((entry, index) =>
-    validateRequirement(errors, `${at}.matchExpressions[${index}]`, entry),
-  );
-  (term.matchFields ?? []).forEach((entry, index) =>
-    validateFieldRequirement(errors, `${at}.matchFields[${index}]`, entry),
-  );
+/** A preference may name values that no label can have: it only never applies. */
+export function validateNodeSelectorTerm(
+  errors: FieldErrors,
+  at: string,
+  term: Sent<NodeSelectorTerm>,
+  accepts: 'label values' | 'any values' = 'label values',
+): void {
+  term.matchExpressions?.forEach((entry, index) => {
+    const field = `${at}.matchExpressions[${index}]`;
+    validateRequirement(errors, field, entry);
+    if (accepts === 'any values') return;
+    entry.values?.forEach((value, i) => errors.check(`${field}.values[${i}]`, value, labelValue));
+  });
+  term.matchFields?.forEach((entry, index) => validateFieldRequirement(errors, `${at}.matchFields[${index}]`, entry));
 }
 
 export function validateNodeSelector(errors: FieldErrors, at: string, selector: Sent<NodeSelector>): void {
@@ -79,7 +85,13 @@ export function validateTopologies(
   at: string,
   terms: readonly Sent<TopologySelectorTerm>[] | undefined,
 ): void {
+  const known = new Set<string>();
   (terms ?? []).forEach(({ matchLabelExpressions = [] }, index) => {
+    const expressions = matchLabelExpressions.map(({ key, values = [] }) => JSON.stringify([key, values.toSorted()]));
+    const term = expressions.toSorted().join();
+    if (known.has(term)) errors.duplicate(`${at}[${index}].matchLabelExpressions`, '');
+    known.add(term);
+    if (expressions.length === 0) errors.required(`${at}[${index}].matchLabelExpressions`);
     const keys = new Set<string>();
     matchLabelExpressions.forEach(({ key = '', values = [] }, at2) => {
       const field = `${at}[${index}].matchLabelExpressions[${at2}]`;

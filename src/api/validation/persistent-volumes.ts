@@ -1,5 +1,5 @@
 /** Rules of PersistentVolumes. */
-import { dns1123Subdomain, qualifiedName } from '../names.js';
+import { dns1123Label, dns1123Subdomain } from '../names.js';
 import { semanticEqual } from '../strategy/equality.js';
 import type { PersistentVolume, PersistentVolumeSpec } from '../types/core-v1.js';
 import { validateAccessModes, validatePositive, VOLUME_MODES } from './claims.js';
@@ -8,21 +8,25 @@ import { type FieldErrors } from './field-errors.js';
 import { validateNodeSelector } from './node-selector.js';
 import type { Sent } from './sent.js';
 import { validateDriverName } from './storage.js';
-import { validateVolumeSource } from './volumes.js';
 import { validateVolumeAttributes, validateVolumeAttributesUpdate } from './volume-attributes.js';
+import { sourcesOf, validateVolumeSource } from './volume-sources.js';
 
-/** The fields of a volume's spec that are not a source. */
-const NOT_SOURCES = new Set([
-  'accessModes',
-  'capacity',
-  'claimRef',
-  'mountOptions',
-  'nodeAffinity',
-  'persistentVolumeReclaimPolicy',
-  'storageClassName',
-  'volumeAttributesClassName',
-  'volumeMode',
-]);
+const CSI_SECRETS = [
+  'controllerPublishSecretRef',
+  'controllerExpandSecretRef',
+  'nodePublishSecretRef',
+  'nodeExpandSecretRef',
+] as const;
+
+function validateCsi(errors: FieldErrors, csi: NonNullable<Sent<PersistentVolumeSpec>['csi']>): void {
+  validateDriverName(errors, 'spec.csi.driver', csi.driver ?? '');
+  errors.present('spec.csi.volumeHandle', csi.volumeHandle);
+  for (const field of CSI_SECRETS) {
+    if (csi[field] === undefined) continue;
+    errors.requiredName(`spec.csi.${field}.name`, csi[field].name, dns1123Subdomain);
+    errors.requiredName(`spec.csi.${field}.namespace`, csi[field].namespace, dns1123Label);
+  }
+}
 
 function validateVolumeSpec(errors: FieldErrors, spec: Sent<PersistentVolumeSpec>): void {
   const { accessModes = [], capacity = {} } = spec;
@@ -31,10 +35,9 @@ function validateVolumeSpec(errors: FieldErrors, spec: Sent<PersistentVolumeSpec
   const resources = Object.keys(capacity);
   if (resources.length === 0) errors.required('spec.capacity');
   if (capacity['storage'] === undefined || resources.length > 1) {
-    errors.notSupported('spec.capacity', capacity, ['storage']);
+    errors.notSupported('spec.capacity', spec.capacity, ['storage']);
   }
   for (const [name, amount] of Object.entries(capacity)) {
-    errors.check(`spec.capacity[${name}]`, name, qualifiedName);
     if (amount !== undefined) validatePositive(errors, `spec.capacity[${name}]`, amount);
   }
   const policy = spec.persistentVolumeReclaimPolicy;
@@ -44,21 +47,13 @@ function validateVolumeSpec(errors: FieldErrors, spec: Sent<PersistentVolumeSpec
       errors.required('spec.nodeAffinity.required', 'must specify required node constraints');
     } else validateNodeSelector(errors, 'spec.nodeAffinity.required', spec.nodeAffinity.required);
   }
-  const sources = Object.keys(spec).filter((key) => !NOT_SOURCES.has(key));
-  for (const extra of sources.slice(1)) errors.forbidden(`spec.${extra}`, 'may not specify more than 1 volume type');
-  if (sources.length === 0) errors.required('spec', 'must specify a volume type');
-  validateVolumeSource(errors, 'spec', spec);
-  if (spec.csi !== undefined) {
-    validateDriverName(errors, 'spec.csi.driver', spec.csi.driver ?? '');
-    errors.present('spec.csi.volumeHandle', spec.csi.volumeHandle);
-  }
-  if (spec.local !== undefined) {
-    if (errors.present('spec.local.path', spec.local.path) && spec.local.path.split('/').includes('..')) {
-      errors.invalid('spec.local.path', spec.local.path, "must not contain '..'");
-    }
-    if (spec.nodeAffinity === undefined) {
-      errors.required('metadata.annotations', 'Local volume requires node affinity');
-    }
+  const { csi, local } = validateVolumeSource(errors, 'spec', spec, true);
+  if (csi !== undefined) validateCsi(errors, csi);
+  if (local && !spec.nodeAffinity) errors.required('spec.nodeAffinity', 'Local volume requires node affinity');
+  if (spec.volumeAttributesClassName !== undefined) {
+    const at = 'spec.volumeAttributesClassName';
+    errors.requiredName(at, spec.volumeAttributesClassName, dns1123Subdomain, 'an empty string is disallowed');
+    if (!spec.csi) errors.required('spec.csi', 'has to be specified when using volumeAttributesClassName');
   }
   if (spec.hostPath?.path === '/' && policy === 'Recycle') {
     const text = "may not be 'recycle' for a hostPath mount of '/'";
@@ -73,8 +68,8 @@ export function validateVolume(errors: FieldErrors, { spec }: Sent<PersistentVol
   validateVolumeSpec(errors, spec ?? {});
 }
 
-const sourceOf = (spec: Sent<PersistentVolumeSpec> | undefined) =>
-  Object.fromEntries(Object.entries(spec ?? {}).filter(([key]) => !NOT_SOURCES.has(key)));
+const sourceOf = (spec: Sent<PersistentVolumeSpec> = {}) =>
+  Object.fromEntries(sourcesOf(spec).map((name) => [name, spec[name as keyof PersistentVolumeSpec]]));
 
 export function validateVolumeUpdate(
   errors: FieldErrors,
@@ -82,13 +77,13 @@ export function validateVolumeUpdate(
   old: Sent<PersistentVolume>,
 ): void {
   const [now, before] = [sourceOf(spec), sourceOf(old.spec)];
-  if (!semanticEqual(now, before)) {
+  if (!semanticEqual(now, before) || Object.keys(now).join() !== Object.keys(before).join()) {
     const text = `spec.persistentvolumesource is immutable after creation\n${lineDifference(now, before)}`;
     errors.forbidden('spec.persistentvolumesource', text);
   }
   validateVolumeAttributesUpdate(errors, spec, old);
-  if (spec?.volumeMode !== old.spec?.volumeMode) errors.immutable('spec.volumeMode', spec?.volumeMode);
+  if (spec?.volumeMode !== old.spec?.volumeMode) errors.immutable('volumeMode', spec?.volumeMode);
   if (old.spec?.nodeAffinity !== undefined && !semanticEqual(spec?.nodeAffinity, old.spec.nodeAffinity)) {
-    errors.immutable('spec.nodeAffinity', spec?.nodeAffinity);
+    errors.immutable('nodeAffinity', spec?.nodeAffinity);
   }
 }

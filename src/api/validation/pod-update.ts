@@ -1,9 +1,11 @@
 /** Rules of changes to pods (core/v1 `ValidatePodUpdate`): little may change once a pod exists. */
 import type { DeepReadonly } from '../object.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { semanticEqual, strictEqual } from '../strategy/equality.js';
 import type { NodeSelectorRequirement, Pod, PodSpec, Toleration } from '../types/core-v1.js';
 import { lineDifference } from './difference.js';
+import { validatePodClaimStatuses } from './devices/pods.js';
 import type { FieldErrors } from './field-errors.js';
+import { validatePodAnnotationsUpdate } from './pod-annotations.js';
 
 type ReadSpec = DeepReadonly<PodSpec>;
 
@@ -40,6 +42,7 @@ function withOldMutable(spec: ReadSpec, old: ReadSpec): Record<string, unknown> 
     const { nodeAffinity: _now, ...affinity } = spec.affinity ?? {};
     const nodeAffinity = old.affinity?.nodeAffinity;
     compared['affinity'] = { ...affinity, ...(nodeAffinity === undefined ? {} : { nodeAffinity }) };
+    if (semanticEqual(compared['affinity'], old.affinity)) keep('affinity');
   }
   return compared;
 }
@@ -55,15 +58,19 @@ const requirementKey = ({ key, operator, values }: DeepReadonly<NodeSelectorRequ
 function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void {
   for (const [key, value] of Object.entries(old.nodeSelector ?? {})) {
     if (spec.nodeSelector?.[key] === value) continue;
-    const text = 'only additions are allowed to spec.nodeSelector (no mutations or deletions)';
-    errors.invalid('spec.nodeSelector', spec.nodeSelector, text);
+    const text = 'only additions to spec.nodeSelector are allowed (no mutations or deletions)';
+    errors.invalid('spec.nodeSelector', spec.nodeSelector ?? {}, text);
     break;
   }
   const [now, before] = [termsOf(spec.affinity?.nodeAffinity), termsOf(old.affinity?.nodeAffinity)];
   if (before.length === 0) return;
   const at = 'spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms';
   if (now.length !== before.length) {
-    errors.invalid(at, now, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed');
+    errors.invalid(
+      at,
+      now.length > 0 ? now : null,
+      'no additions/deletions to non-empty NodeSelectorTerms list are allowed',
+    );
     return;
   }
   before.forEach((term, index) => {
@@ -85,14 +92,12 @@ export function validatePodUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, b
   const { spec } = pod;
   const old = before.spec;
   if (spec === undefined || old === undefined) return;
+  validatePodAnnotationsUpdate(errors, pod.metadata?.annotations, before.metadata?.annotations);
   for (const list of ['containers', 'initContainers'] as const) {
     if ((spec[list] ?? []).length !== (old[list] ?? []).length) {
       errors.forbidden(`spec.${list}`, 'pod updates may not add or remove containers');
       return;
     }
-    (spec[list] ?? []).forEach(({ image }, index) => {
-      if (!image) errors.required(`spec.${list}[${index}].image`);
-    });
   }
   const deadline = spec.activeDeadlineSeconds;
   if (old.activeDeadlineSeconds !== undefined) {
@@ -110,13 +115,21 @@ export function validatePodUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, b
     }
   }
   const gates = new Set((old.schedulingGates ?? []).map(({ name }) => name));
-  for (const { name } of spec.schedulingGates ?? []) {
-    if (!gates.has(name))
-      errors.forbidden('spec.schedulingGates', 'only deletion is allowed, but found new scheduling gate');
-  }
+  spec.schedulingGates?.forEach(({ name }, index) => {
+    if (gates.has(name)) return;
+    const text = `only deletion is allowed, but found new scheduling gate '${name ?? ''}'`;
+    errors.forbidden(`spec.schedulingGates[${index}].name`, text);
+  });
   if (gates.size > 0) validateGated(errors, spec, old);
   const compared = withOldMutable(spec, old);
-  if (!semanticEqual(compared, old)) errors.forbidden('spec', `${FROZEN_TEXT}\n${lineDifference(compared, old)}`);
+  if (!strictEqual(compared, old)) errors.forbidden('spec', `${FROZEN_TEXT}\n${lineDifference(compared, old)}`);
+}
+
+export function validatePodStatusUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, old: DeepReadonly<Pod>): void {
+  validatePodAnnotationsUpdate(errors, pod.metadata?.annotations, old.metadata?.annotations);
+  const [now, before] = [pod.status?.qosClass, old.status?.qosClass];
+  if (now && before && now !== before) errors.immutable('status.qosClass', now);
+  validatePodClaimStatuses(errors, pod);
 }
 
 /** Ephemeral containers are only ever added. */
@@ -127,7 +140,7 @@ export function validateEphemeralUpdate(errors: FieldErrors, pod: DeepReadonly<P
     const name = JSON.stringify(container.name);
     if (found === undefined) {
       errors.forbidden('spec.ephemeralContainers', `existing ephemeral containers ${name} may not be removed\n`);
-    } else if (!semanticEqual(found, container)) {
+    } else if (!strictEqual(found, container)) {
       errors.forbidden('spec.ephemeralContainers', `existing ephemeral containers ${name} may not be changed\n`);
     }
   }

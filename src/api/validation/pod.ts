@@ -1,13 +1,15 @@
 /** Rules of a pod's spec, in pods and in templates (core/v1 `ValidatePodSpec`). */
-import { dns1123Label, dns1123Subdomain, qualifiedName } from '../names.js';
+import { dns1123Label, dns1123Subdomain, qualifiedName, searchDomain } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import type { Container, Pod, PodSpec } from '../types/core-v1.js';
-import { validateIp } from './addresses.js';
+import { validateDualStack, validateIp } from './addresses.js';
 import { validateAffinity, validateSpread } from './affinity.js';
 import { validateContainer } from './container.js';
 import { validatePodClaims } from './devices/pods.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
+import { validatePodAnnotations } from './pod-annotations.js';
+import { validateOs } from './pod-os.js';
 import { validatePodSecurity } from './security-context.js';
 import { validateAmounts } from './selectors.js';
 import { validateTolerations } from './tolerations.js';
@@ -31,7 +33,7 @@ function validateContainers(errors: FieldErrors, at: string, spec: ReadSpec, vol
     const role = { init: true, ephemeral: false, graceSeconds };
     validateContainer(errors, `${at}.initContainers[${index}]`, container, role, volumes, names);
   });
-  const targets = new Set(containers.map(({ name }) => name));
+  const targets = new Set([...containers, ...(spec.initContainers ?? [])].map(({ name }) => name));
   (spec.ephemeralContainers ?? []).forEach((container, index) => {
     const field = `${at}.ephemeralContainers[${index}]`;
     const role = { init: false, ephemeral: true, graceSeconds };
@@ -54,7 +56,7 @@ function hostPortConflicts(
       if (!hostPort) return;
       const field = `${at}.containers[${index}].ports[${at2}]`;
       if (hostNetwork && hostPort !== containerPort) {
-        errors.invalid(`${field}.containerPort`, containerPort, 'must match `hostPort` when `hostNetwork` is true');
+        errors.invalid(`${field}.hostPort`, hostPort, 'must match `containerPort` when `hostNetwork` is true');
       }
       const key = `${protocol}/${hostIP}/${hostPort}`;
       if (taken.has(key)) errors.duplicate(`${field}.hostPort`, key);
@@ -69,11 +71,13 @@ function validateNames(errors: FieldErrors, at: string, spec: ReadSpec): void {
   if (spec.hostname) errors.check(`${at}.hostname`, spec.hostname, dns1123Label);
   if (spec.subdomain) errors.check(`${at}.subdomain`, spec.subdomain, dns1123Label);
   if (spec.priorityClassName) errors.check(`${at}.priorityClassName`, spec.priorityClassName, dns1123Subdomain);
-  if (spec.runtimeClassName) errors.check(`${at}.runtimeClassName`, spec.runtimeClassName, dns1123Subdomain);
+  errors.givenName(`${at}.runtimeClassName`, spec.runtimeClassName, dns1123Subdomain);
   validateLabels(errors, `${at}.nodeSelector`, spec.nodeSelector);
   (spec.hostAliases ?? []).forEach(({ ip, hostnames }, index) => {
     validateIp(errors, `${at}.hostAliases[${index}].ip`, ip);
-    for (const name of hostnames ?? []) errors.check(`${at}.hostAliases[${index}].hostnames`, name, dns1123Subdomain);
+    hostnames?.forEach((name, i) =>
+      errors.check(`${at}.hostAliases[${index}].hostnames[${i}]`, name, dns1123Subdomain),
+    );
   });
 }
 
@@ -88,10 +92,8 @@ function validateDns(errors: FieldErrors, at: string, spec: ReadSpec): void {
   const { nameservers = [], searches = [], options = [] } = spec.dnsConfig ?? {};
   const field = `${at}.dnsConfig`;
   if (spec.dnsPolicy === 'None' && nameservers.length === 0) {
-    errors.required(
-      spec.dnsConfig === undefined ? field : `${field}.nameservers`,
-      'must provide at least one DNS nameserver when `dnsPolicy` is None',
-    );
+    if (spec.dnsConfig === undefined) errors.required(field, 'must provide `dnsConfig` when `dnsPolicy` is None');
+    else errors.required(`${field}.nameservers`, 'must provide at least one DNS nameserver when `dnsPolicy` is None');
   }
   if (nameservers.length > MAX_NAMESERVERS) {
     errors.invalid(`${field}.nameservers`, nameservers, `must not have more than ${MAX_NAMESERVERS} nameservers`);
@@ -106,7 +108,7 @@ function validateDns(errors: FieldErrors, at: string, spec: ReadSpec): void {
   }
   searches.forEach((domain, index) => {
     if (domain === '.') return;
-    errors.check(`${field}.searches[${index}]`, domain.replace(/\.$/, ''), dns1123Subdomain);
+    errors.check(`${field}.searches[${index}]`, domain.replace(/\.$/, ''), searchDomain);
   });
   options.forEach(({ name, value = '' }, index) => {
     if (!name) errors.required(`${field}.options[${index}]`, 'must not be empty');
@@ -149,16 +151,24 @@ export function validatePodSpec(errors: FieldErrors, at: string, spec: ReadSpec 
   validateTolerations(errors, `${at}.tolerations`, spec.tolerations);
   const deadline = spec.activeDeadlineSeconds;
   if (deadline !== undefined) errors.between(`${at}.activeDeadlineSeconds`, deadline, 1, 2147483647);
-  spec.imagePullSecrets?.forEach(({ name }, index) => {
-    if (!name) errors.invalid(`${at}.imagePullSecrets[${index}].name`, name ?? '', 'must not be empty');
-  });
-  if (spec.overhead !== undefined) validateAmounts(errors, `${at}.overhead`, spec.overhead);
-  if (spec.os !== undefined) errors.requiredOneOf(`${at}.os.name`, spec.os.name, ['linux', 'windows']);
+  if (spec.preemptionPolicy !== undefined) {
+    errors.requiredOneOf(`${at}.preemptionPolicy`, spec.preemptionPolicy, ['PreemptLowerPriority', 'Never']);
+  }
+  validateAmounts(errors, `${at}.overhead.limits`, spec.overhead);
+  validateOs(errors, at, spec);
 }
 
 /** A pod itself, on its way in and on every change. */
-export function validatePod(errors: FieldErrors, { spec }: DeepReadonly<Pod>): void {
+export function validatePod(errors: FieldErrors, { metadata, spec }: DeepReadonly<Pod>): void {
+  validatePodAnnotations(errors, 'metadata.annotations', metadata?.annotations, spec);
   validatePodSpec(errors, 'spec', spec);
+  // A template may have such a name, as a placeholder for a tool to fill in.
+  for (const list of ['containers', 'initContainers', 'ephemeralContainers'] as const) {
+    spec?.[list]?.forEach(({ image = '' }, index) => {
+      if (image === image.trim()) return;
+      errors.invalid(`spec.${list}[${index}].image`, image, 'must not have leading or trailing whitespace');
+    });
+  }
 }
 
 /** What only a new pod must not have. */
@@ -171,11 +181,28 @@ export function validatePodCreate(errors: FieldErrors, { spec }: DeepReadonly<Po
   }
 }
 
-/** The addresses that a node reports. */
-export function validatePodStatus(errors: FieldErrors, { status }: DeepReadonly<Pod>): void {
-  status?.podIPs?.forEach(({ ip }, index) => validateIp(errors, `status.podIPs[${index}]`, ip));
-  status?.hostIPs?.forEach(({ ip }, index) => validateIp(errors, `status.hostIPs[${index}]`, ip));
-  if (status?.podIP) validateIp(errors, 'status.podIP', status.podIP);
-  if (status?.hostIP) validateIp(errors, 'status.hostIP', status.hostIP);
-  errors.optionalName('status.nominatedNodeName', status?.nominatedNodeName, dns1123Subdomain);
+export function validatePodStatus(errors: FieldErrors, { status = {} }: DeepReadonly<Pod>): void {
+  for (const list of ['podIPs', 'hostIPs'] as const) {
+    const ips = (status[list] ?? []).map(({ ip }) => ip ?? '');
+    const areValid = errors.passes(() =>
+      ips.forEach((ip, index) => validateIp(errors, `status.${list}[${index}]`, ip)),
+    );
+    if (areValid) validateDualStack(errors, `status.${list}`, ips, 'IP');
+  }
+  if (status.podIP && status.podIP !== status.podIPs?.[0]?.ip) validateIp(errors, 'status.podIP', status.podIP);
+  const [first] = status.hostIPs ?? [];
+  if (first === undefined) {
+    if (status.hostIP) validateIp(errors, 'status.hostIP', status.hostIP);
+  } else if ((first.ip ?? '') !== (status.hostIP ?? '')) {
+    errors.invalid('status.hostIPs[0].ip', first.ip ?? '', 'must be equal to `hostIP`');
+  }
+  errors.optionalName('status.nominatedNodeName', status.nominatedNodeName, dns1123Subdomain);
+  const generation = (field: string, value: number | bigint = 0) => {
+    if (value < 0) errors.invalid(`${field}.observedGeneration`, value, 'must be a non-negative integer');
+  };
+  generation('status', status.observedGeneration);
+  status.conditions?.forEach(({ type, observedGeneration }, index) => {
+    errors.check(`status.conditions[${index}].Type`, type ?? '', qualifiedName);
+    generation(`status.conditions[${index}]`, observedGeneration);
+  });
 }

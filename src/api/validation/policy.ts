@@ -4,11 +4,13 @@ import { dns1123Label } from '../names.js';
 import type { RuntimeClass } from '../types/node-v1.js';
 import type { PodDisruptionBudget } from '../types/policy-v1.js';
 import type { PriorityClass } from '../types/scheduling-v1.js';
+import { validateConditions } from './conditions.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
 import { validateAmounts, validateAtMost100Percent, validateIntOrPercent, validateLabelSelector } from './selectors.js';
 import type { Sent } from './sent.js';
 import { validateTolerations } from './tolerations.js';
+import { validateCounters } from './workload-statuses.js';
 
 export function validateDisruptionBudget(errors: FieldErrors, { spec = {} }: Sent<PodDisruptionBudget>): void {
   const { minAvailable, maxUnavailable } = spec;
@@ -21,6 +23,12 @@ export function validateDisruptionBudget(errors: FieldErrors, { spec = {} }: Sen
   }
   if (spec.selector !== undefined) validateLabelSelector(errors, 'spec.selector', spec.selector);
   errors.oneOf('spec.unhealthyPodEvictionPolicy', spec.unhealthyPodEvictionPolicy, ['AlwaysAllow', 'IfHealthyBudget']);
+}
+
+export function validateDisruptionBudgetStatus(errors: FieldErrors, budget: Sent<PodDisruptionBudget>): void {
+  validateConditions(errors, 'status.conditions', budget.status?.conditions);
+  const { observedGeneration: _generation, ...status } = budget.status ?? {};
+  validateCounters(errors, { status });
 }
 
 const SYSTEM_PREFIX = 'system-';
@@ -49,7 +57,7 @@ export function validatePriorityClass(errors: FieldErrors, priority: Sent<Priori
   } else if ((priority.value ?? 0) > MAX_USER_PRIORITY) {
     errors.forbidden('value', `maximum allowed value of a user defined priority is ${MAX_USER_PRIORITY}`);
   }
-  errors.oneOf('preemptionPolicy', priority.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
+  errors.requiredOneOf('preemptionPolicy', priority.preemptionPolicy, ['PreemptLowerPriority', 'Never']);
 }
 
 export function validatePriorityClassUpdate(
@@ -65,9 +73,15 @@ export function validatePriorityClassUpdate(
 
 export function validateRuntimeClass(errors: FieldErrors, { handler, overhead, scheduling }: Sent<RuntimeClass>): void {
   errors.check('handler', handler ?? '', dns1123Label);
-  validateAmounts(errors, 'overhead.podFixed', overhead?.podFixed);
+  validateAmounts(errors, 'overhead.limits', overhead?.podFixed);
   validateLabels(errors, 'scheduling.nodeSelector', scheduling?.nodeSelector as Record<string, string> | undefined);
-  validateTolerations(errors, 'scheduling.tolerations', scheduling?.tolerations);
+  validateTolerations(errors, 'scheduling.tolerations.tolerations', scheduling?.tolerations);
+  const seen = new Set<string>();
+  scheduling?.tolerations?.forEach((toleration, index) => {
+    const key = JSON.stringify([toleration.key, toleration.operator, toleration.value, toleration.effect]);
+    if (seen.has(key)) errors.duplicate(`scheduling.tolerations[${index}]`, toleration);
+    seen.add(key);
+  });
 }
 
 export function validateRuntimeClassUpdate(

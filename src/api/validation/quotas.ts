@@ -5,6 +5,7 @@ import { parseQuantity, type Quantity } from '../quantity.js';
 import { semanticEqual } from '../strategy/equality.js';
 import type { LimitRange, LimitRangeItem, ResourceQuota, ResourceQuotaSpec } from '../types/core-v1.js';
 import type { FieldErrors } from './field-errors.js';
+import { validateContainerResourceName } from './selectors.js';
 import type { Sent } from './sent.js';
 
 const LIMIT_TYPES = new Set(['Pod', 'Container', 'PersistentVolumeClaim']);
@@ -37,13 +38,12 @@ type Amounts = Readonly<Record<string, string | number | undefined>> | undefined
 const LISTS = ['max', 'min', 'default', 'defaultRequest', 'maxLimitRequestRatio'] as const;
 
 function validateLimitResource(errors: FieldErrors, field: string, type: string, name: string): void {
-  errors.check(field, name, qualifiedName);
-  if (name.includes('/') || name.startsWith('hugepages-')) return;
   if (type === 'Pod' || type === 'Container') {
-    if (!CONTAINER_RESOURCES.has(name)) {
-      errors.invalid(field, name, 'must be a standard resource for containers');
-    }
-  } else if (name !== 'storage' && !CONTAINER_RESOURCES.has(name)) {
+    validateContainerResourceName(errors, field, name);
+    return;
+  }
+  errors.check(field, name, qualifiedName);
+  if (!name.includes('/') && !name.startsWith('hugepages-') && name !== 'storage' && !CONTAINER_RESOURCES.has(name)) {
     errors.invalid(field, name, 'must be a standard resource type or fully qualified');
   }
 }
@@ -130,7 +130,7 @@ export function validateLimitRange(errors: FieldErrors, { spec }: Sent<LimitRang
 function validateQuotaResource(errors: FieldErrors, field: string, name: string): void {
   errors.check(field, name, qualifiedName);
   const known = name.includes('/') || QUOTA_RESOURCES.has(name) || /^(?:requests\.)?hugepages-/.test(name);
-  if (!known) errors.invalid(field, name, 'must be a standard resource for quotas');
+  if (!known) errors.invalid(field, name, 'must be a standard resource for quota');
 }
 
 function validateQuotaAmounts(errors: FieldErrors, at: string, amounts: Amounts): void {
@@ -146,24 +146,25 @@ function validateQuotaAmounts(errors: FieldErrors, at: string, amounts: Amounts)
   }
 }
 
-const SCOPES = new Set([
+const POD_SCOPES = new Set([
   'Terminating',
   'NotTerminating',
   'NotBestEffort',
   'BestEffort',
   'PriorityClass',
   'CrossNamespacePodAffinity',
-  'VolumeAttributesClass',
 ]);
+const CLAIM_SCOPE = 'VolumeAttributesClass';
 const COMPUTE = new Set(['pods', 'cpu', 'memory', 'requests.cpu', 'requests.memory', 'limits.cpu', 'limits.memory']);
 
 /** Whether a quota of a resource can be narrowed down by a scope. */
-const scopeFits = (scope: string, resource: string) =>
-  scope === 'VolumeAttributesClass'
-    ? resource === 'persistentvolumeclaims' || resource === 'requests.storage'
-    : scope === 'BestEffort'
-      ? resource === 'pods'
-      : COMPUTE.has(resource) || resource.includes('ephemeral-storage');
+function scopeFits(scope: string, resource: string): boolean {
+  if (scope === CLAIM_SCOPE) return resource === 'persistentvolumeclaims' || resource === 'requests.storage';
+  return scope === 'BestEffort' ? resource === 'pods' : COMPUTE.has(resource) || resource.includes('ephemeral-storage');
+}
+
+const isScope = ({ features }: FieldErrors, scope: string) =>
+  POD_SCOPES.has(scope) || (scope === CLAIM_SCOPE && features.has('VolumeAttributesClass'));
 
 function validateScopes(
   errors: FieldErrors,
@@ -172,7 +173,7 @@ function validateScopes(
   spec: Sent<ResourceQuotaSpec>,
 ): void {
   for (const scope of scopes) {
-    if (!SCOPES.has(scope)) {
+    if (!isScope(errors, scope)) {
       errors.invalid(field, scopes, 'unsupported scope');
       continue;
     }
@@ -195,13 +196,13 @@ export function validateResourceQuota(errors: FieldErrors, { spec = {} }: Sent<R
   if (spec.scopes !== undefined) validateScopes(errors, 'spec.scopes', spec.scopes, spec);
   const expressions = spec.scopeSelector?.matchExpressions ?? [];
   const at = 'spec.scopeSelector.matchExpressions';
-  expressions.forEach(({ scopeName = '', operator = '', values = [] }, index) => {
-    const exists = scopeName !== 'PriorityClass' && scopeName !== 'VolumeAttributesClass' && SCOPES.has(scopeName);
+  expressions.forEach(({ scopeName = '', operator = '', values = [] }) => {
+    const exists = scopeName !== 'PriorityClass' && POD_SCOPES.has(scopeName);
     if (exists && operator !== 'Exists') {
       errors.invalid(
         `${at}.operator`,
         operator,
-        "must be 'Exist' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity",
+        "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity",
       );
     }
     if ((operator === 'In' || operator === 'NotIn') && values.length === 0) {
@@ -218,10 +219,10 @@ export function validateResourceQuota(errors: FieldErrors, { spec = {} }: Sent<R
     } else if (!['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator)) {
       errors.invalid(`${at}.operator`, operator, 'not a valid selector operator');
     }
-    if (!SCOPES.has(scopeName)) errors.invalid(`${at}[${index}].scopeName`, scopeName, 'unsupported scope');
+    if (!isScope(errors, scopeName)) errors.invalid(`${at}.scopeName`, scopeName, 'unsupported scope');
   });
   if (expressions.length > 0) {
-    const scopes = expressions.map(({ scopeName }) => scopeName ?? '').filter((scope) => SCOPES.has(scope));
+    const scopes = expressions.map(({ scopeName }) => scopeName ?? '').filter((scope) => isScope(errors, scope));
     validateScopes(errors, at, scopes, spec);
   }
 }
@@ -231,11 +232,8 @@ export function validateResourceQuotaUpdate(
   { spec }: Sent<ResourceQuota>,
   old: Sent<ResourceQuota>,
 ): void {
-  const sorted = (scopes: readonly string[] | undefined) => [...(scopes ?? [])].toSorted();
+  const sorted = (scopes: readonly string[] | undefined) => [...new Set(scopes)].toSorted();
   if (!semanticEqual(sorted(spec?.scopes), sorted(old.spec?.scopes))) errors.immutable('spec.scopes', spec?.scopes);
-  if (!semanticEqual(spec?.scopeSelector, old.spec?.scopeSelector)) {
-    errors.immutable('spec.scopeSelector', spec?.scopeSelector);
-  }
 }
 
 export function validateResourceQuotaStatus(errors: FieldErrors, { status }: Sent<ResourceQuota>): void {

@@ -1,5 +1,5 @@
 /** Rules of `rbac.authorization.k8s.io`. */
-import { dns1123Label, dns1123Subdomain } from '../names.js';
+import { dns1123Subdomain, pathSegmentName } from '../names.js';
 import { semanticEqual } from '../strategy/equality.js';
 import type { ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding } from '../types/rbac-v1.js';
 import type { FieldErrors } from './field-errors.js';
@@ -37,7 +37,11 @@ export function validateClusterRole(errors: FieldErrors, { rules, aggregationRul
   if (selectors.length === 0) {
     errors.required(at, 'at least one clusterRoleSelector required if aggregationRule is non-nil');
   }
-  selectors.forEach((selector, index) => validateLabelSelector(errors, `${at}[${index}]`, selector));
+  selectors.forEach((selector, index) => {
+    const field = `${at}[${index}]`;
+    if (!errors.passes(() => validateLabelSelector(errors, field, selector)))
+      errors.invalid(field, null, 'invalid label selector.');
+  });
 }
 
 type Binding = Sent<RoleBinding | ClusterRoleBinding>;
@@ -46,9 +50,9 @@ export function validateRoleBinding(errors: FieldErrors, binding: Binding): void
   const { roleRef, subjects = [] } = binding;
   const cluster = binding.kind === 'ClusterRoleBinding';
   if (roleRef?.apiGroup !== RBAC) errors.notSupported('roleRef.apiGroup', roleRef?.apiGroup ?? '', [RBAC]);
-  const kinds = cluster ? ['ClusterRole'] : ['ClusterRole', 'Role'];
+  const kinds = cluster ? ['ClusterRole'] : ['Role', 'ClusterRole'];
   if (!kinds.includes(roleRef?.kind ?? '')) errors.notSupported('roleRef.kind', roleRef?.kind ?? '', kinds);
-  if (!roleRef?.name) errors.required('roleRef.name');
+  errors.requiredName('roleRef.name', roleRef?.name, pathSegmentName);
   subjects.forEach((subject, index) => {
     const at = `subjects[${index}]`;
     if (!subject.name) errors.required(`${at}.name`);
@@ -57,7 +61,6 @@ export function validateRoleBinding(errors: FieldErrors, binding: Binding): void
         if (subject.name) errors.check(`${at}.name`, subject.name, dns1123Subdomain);
         if (subject.apiGroup) errors.notSupported(`${at}.apiGroup`, subject.apiGroup, ['']);
         if (!subject.namespace && cluster) errors.required(`${at}.namespace`);
-        if (subject.namespace) errors.check(`${at}.namespace`, subject.namespace, dns1123Label);
         break;
       case 'User':
       case 'Group':
@@ -65,14 +68,13 @@ export function validateRoleBinding(errors: FieldErrors, binding: Binding): void
         break;
       case undefined:
       default:
-        errors.notSupported(`${at}.kind`, subject.kind ?? '', ['Group', 'ServiceAccount', 'User']);
+        errors.notSupported(`${at}.kind`, subject.kind ?? '', ['ServiceAccount', 'User', 'Group']);
     }
   });
 }
 
 export function validateRoleBindingUpdate(errors: FieldErrors, { roleRef }: Binding, old: Binding): void {
   if (semanticEqual(roleRef, old.roleRef)) return;
-  const text = (field: string | undefined) => JSON.stringify(field ?? '');
-  const shown = `rbac.RoleRef{APIGroup:${text(roleRef?.apiGroup)}, Kind:${text(roleRef?.kind)}, Name:${text(roleRef?.name)}}`;
-  errors.invalidText('roleRef', shown, 'cannot change roleRef');
+  const { apiGroup: APIGroup = '', kind: Kind = '', name: Name = '' } = roleRef ?? {};
+  errors.invalid('roleRef', { APIGroup, Kind, Name }, 'cannot change roleRef');
 }

@@ -6,15 +6,15 @@ import type { KubeObject } from '../object.js';
 import type { Event } from '../types/core-v1.js';
 import * as policies from './admission-policies.js';
 import { validateApiService } from './apiregistration.js';
-import { validateAutoscaler } from './autoscaling.js';
+import { validateAutoscaler, validateAutoscalerStatus } from './autoscaling.js';
 import * as batch from './batch.js';
 import * as certificates from './certificates.js';
 import * as claims from './claims.js';
 import { validateResourceClaimStatus } from './devices/claim-status.js';
 import * as devices from './devices/claims.js';
-import { validatePodClaimStatuses } from './devices/pods.js';
 import { validateResourceSlice, validateResourceSliceUpdate } from './devices/slices.js';
 import * as cluster from './cluster.js';
+import * as endpoints from './endpoints.js';
 import * as events from './events.js';
 import type { FieldErrors } from './field-errors.js';
 import * as flowcontrol from './flowcontrol.js';
@@ -22,7 +22,7 @@ import { validateMutatingPolicy, validateMutatingPolicyBinding } from './mutatin
 import * as networking from './networking.js';
 import * as volumes from './persistent-volumes.js';
 import { validatePodTemplateObject } from './pod-template.js';
-import { validateEphemeralUpdate, validatePodUpdate } from './pod-update.js';
+import { validateEphemeralUpdate, validatePodStatusUpdate, validatePodUpdate } from './pod-update.js';
 import * as pod from './pod.js';
 import * as policy from './policy.js';
 import * as quotas from './quotas.js';
@@ -32,6 +32,7 @@ import * as service from './service.js';
 import * as storage from './storage.js';
 import { validateAttributesClass, validateAttributesClassUpdate } from './volume-attributes.js';
 import { validateWebhooks } from './webhooks.js';
+import * as statuses from './workload-statuses.js';
 import * as workloads from './workloads.js';
 
 type Rule = (errors: FieldErrors, object: KubeObject) => void;
@@ -43,6 +44,8 @@ export interface KindRules {
   /** Checked on create alone. */
   readonly create?: Rule;
   readonly update?: UpdateRule;
+  /** `rule` checks every enumeration itself. */
+  readonly isExhaustive?: boolean;
   /** Checked when the status is written. */
   readonly status?: Rule;
   /** Checked when a subresource of this name is written. */
@@ -72,21 +75,27 @@ export const RULES: Readonly<Record<string, KindRules>> = {
     status: rule(definitions.validateDefinitionStatus),
   },
   '/ConfigMap': rules(cluster.validateConfigMap, cluster.validateConfigMapUpdate),
-  '/Endpoints': rules(service.validateEndpoints),
+  '/Endpoints': rules(endpoints.validateEndpoints),
   '/Event': rules(events.validateEvent),
   '/LimitRange': rules(quotas.validateLimitRange),
-  '/Namespace': rules(cluster.validateNamespace),
+  '/Namespace': { ...rules(cluster.validateNamespace), status: rule(cluster.validateNamespaceStatus) },
   '/Node': { ...rules(cluster.validateNode, cluster.validateNodeUpdate), status: rule(cluster.validateNode) },
   '/PersistentVolume': rules(volumes.validateVolume, volumes.validateVolumeUpdate),
-  '/PersistentVolumeClaim': rules(claims.validateClaim, claims.validateClaimUpdate),
+  '/PersistentVolumeClaim': {
+    ...rules(claims.validateClaim, claims.validateClaimUpdate),
+    status: rule(claims.validateClaimStatus),
+  },
   '/Pod': {
     ...rules(pod.validatePod, validatePodUpdate),
     create: rule(pod.validatePodCreate),
     status: rule(pod.validatePodStatus),
-    subresources: { ephemeralcontainers: update(validateEphemeralUpdate), status: update(validatePodClaimStatuses) },
+    subresources: { status: update(validatePodStatusUpdate), ephemeralcontainers: update(validateEphemeralUpdate) },
   },
   '/PodTemplate': rules(validatePodTemplateObject),
-  '/ReplicationController': rules(workloads.validateReplicationController),
+  '/ReplicationController': {
+    ...rules(workloads.validateReplicationController),
+    status: rule(statuses.validateReplicasStatus),
+  },
   '/ResourceQuota': {
     ...rules(quotas.validateResourceQuota, quotas.validateResourceQuotaUpdate),
     status: rule(quotas.validateResourceQuotaStatus),
@@ -101,17 +110,36 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   'admissionregistration.k8s.io/MutatingAdmissionPolicyBinding': rules(validateMutatingPolicyBinding),
   'admissionregistration.k8s.io/MutatingWebhookConfiguration': rules(validateWebhooks),
   'admissionregistration.k8s.io/ValidatingWebhookConfiguration': rules(validateWebhooks),
-  'admissionregistration.k8s.io/ValidatingAdmissionPolicy': rules(policies.validateAdmissionPolicy),
+  'admissionregistration.k8s.io/ValidatingAdmissionPolicy': {
+    ...rules(policies.validateAdmissionPolicy),
+    status: rule(policies.validateAdmissionPolicyStatus),
+  },
   'admissionregistration.k8s.io/ValidatingAdmissionPolicyBinding': rules(policies.validateAdmissionPolicyBinding),
   'apiregistration.k8s.io/APIService': rules(validateApiService),
   'apps/ControllerRevision': rules(workloads.validateRevision, workloads.validateRevisionUpdate),
-  'apps/DaemonSet': rules(workloads.validateDaemonSet, workloads.validateSelectorUpdate),
-  'apps/Deployment': rules(workloads.validateDeployment, workloads.validateSelectorUpdate),
-  'apps/ReplicaSet': rules(workloads.validateReplicaSet, workloads.validateSelectorUpdate),
-  'apps/StatefulSet': rules(workloads.validateStatefulSet, workloads.validateStatefulSetUpdate),
-  'autoscaling/HorizontalPodAutoscaler': { rule: asV2 },
+  'apps/DaemonSet': {
+    ...rules(workloads.validateDaemonSet, workloads.validateSelectorUpdate),
+    status: rule(statuses.validateCounters),
+  },
+  'apps/Deployment': {
+    ...rules(workloads.validateDeployment, workloads.validateSelectorUpdate),
+    status: rule(statuses.validateReplicasStatus),
+  },
+  'apps/ReplicaSet': {
+    ...rules(workloads.validateReplicaSet, workloads.validateSelectorUpdate),
+    status: rule(statuses.validateReplicasStatus),
+  },
+  'apps/StatefulSet': {
+    ...rules(workloads.validateStatefulSet, workloads.validateStatefulSetUpdate),
+    status: rule(statuses.validateReplicasStatus),
+  },
+  'autoscaling/HorizontalPodAutoscaler': { rule: asV2, status: rule(validateAutoscalerStatus) },
   'batch/CronJob': rules(batch.validateCronJob),
-  'batch/Job': rules(batch.validateJob, batch.validateJobUpdate),
+  'batch/Job': {
+    ...rules(batch.validateJob, batch.validateJobUpdate),
+    status: rule(statuses.validateJobStatus),
+    subresources: { status: update(statuses.validateJobStatusUpdate) },
+  },
   'certificates.k8s.io/CertificateSigningRequest': {
     create: rule(certificates.validateCertificateRequest),
     subresources: {
@@ -120,13 +148,19 @@ export const RULES: Readonly<Record<string, KindRules>> = {
     },
   },
   'coordination.k8s.io/Lease': rules(cluster.validateLease),
-  'discovery.k8s.io/EndpointSlice': rules(service.validateEndpointSlice, service.validateEndpointSliceUpdate),
+  'discovery.k8s.io/EndpointSlice': rules(endpoints.validateEndpointSlice, endpoints.validateEndpointSliceUpdate),
   'events.k8s.io/Event': {
     create: (errors, object) => events.validateStrictEvent(errors, core(object)),
     update: (errors, object, old) => events.validateStrictEventUpdate(errors, core(object), core(old)),
   },
-  'flowcontrol.apiserver.k8s.io/FlowSchema': rules(flowcontrol.validateFlowSchema),
-  'flowcontrol.apiserver.k8s.io/PriorityLevelConfiguration': rules(flowcontrol.validatePriorityLevel),
+  'flowcontrol.apiserver.k8s.io/FlowSchema': {
+    ...rules(flowcontrol.validateFlowSchema),
+    status: rule(flowcontrol.validateFlowControlStatus),
+  },
+  'flowcontrol.apiserver.k8s.io/PriorityLevelConfiguration': {
+    ...rules(flowcontrol.validatePriorityLevel),
+    status: rule(flowcontrol.validateFlowControlStatus),
+  },
   'networking.k8s.io/Ingress': {
     ...rules(networking.validateIngress),
     create: rule(networking.validateIngressCreate),
@@ -137,7 +171,10 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   'networking.k8s.io/ServiceCIDR': rules(cidrs.validateServiceCidr, cidrs.validateServiceCidrUpdate),
   'networking.k8s.io/NetworkPolicy': rules(networking.validateNetworkPolicy),
   'node.k8s.io/RuntimeClass': rules(policy.validateRuntimeClass, policy.validateRuntimeClassUpdate),
-  'policy/PodDisruptionBudget': rules(policy.validateDisruptionBudget),
+  'policy/PodDisruptionBudget': {
+    ...rules(policy.validateDisruptionBudget),
+    status: rule(policy.validateDisruptionBudgetStatus),
+  },
   'rbac.authorization.k8s.io/ClusterRole': rules(rbac.validateClusterRole),
   'rbac.authorization.k8s.io/ClusterRoleBinding': rules(rbac.validateRoleBinding, rbac.validateRoleBindingUpdate),
   'rbac.authorization.k8s.io/Role': rules(rbac.validateRole),
@@ -157,7 +194,13 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   'storage.k8s.io/CSIDriver': rules(storage.validateCsiDriver, storage.validateCsiDriverUpdate),
   'storage.k8s.io/CSINode': rules(storage.validateCsiNode, storage.validateCsiNodeUpdate),
   'storage.k8s.io/CSIStorageCapacity': rules(storage.validateStorageCapacity, storage.validateStorageCapacityUpdate),
-  'storage.k8s.io/StorageClass': rules(storage.validateStorageClass, storage.validateStorageClassUpdate),
   'storage.k8s.io/VolumeAttributesClass': rules(validateAttributesClass, validateAttributesClassUpdate),
-  'storage.k8s.io/VolumeAttachment': rules(storage.validateVolumeAttachment, storage.validateVolumeAttachmentUpdate),
+  'storage.k8s.io/StorageClass': {
+    ...rules(storage.validateStorageClass, storage.validateStorageClassUpdate),
+    isExhaustive: true,
+  },
+  'storage.k8s.io/VolumeAttachment': {
+    ...rules(storage.validateVolumeAttachment, storage.validateVolumeAttachmentUpdate),
+    status: rule(storage.validateVolumeAttachmentStatus),
+  },
 };

@@ -78,16 +78,8 @@ function walk(errors: FieldErrors, path: string, value: object, node: SchemaNode
   }
 }
 
-/**
- * Checks one top-level part after the other: all but `metadata` and, unless `status` is what is written, `status`.
- * `required` adds the check for missing strings and structs that the schema requires.
- */
-export function validateBySchema(
-  errors: FieldErrors,
-  schema: ObjectNode,
-  object: object,
-  options: { readonly required: boolean; readonly status: boolean },
-): void {
-  const { metadata: _metadata, status, ...desired } = object as Record<string, unknown>;
-  walkObject(errors, '', options.status ? { status } : desired, schema, options.required && !options.status);
+/** Checks all but `metadata` and `status`. `required` adds the check for missing strings and structs that the schema requires. */
+export function validateBySchema(errors: FieldErrors, schema: ObjectNode, object: object, required: boolean): void {
+  const { metadata: _metadata, status: _status, ...desired } = object as Record<string, unknown>;
+  walkObject(errors, '', desired, schema, required);
 }

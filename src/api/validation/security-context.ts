@@ -20,17 +20,19 @@ function validateProfile(
   if (profile === undefined) return;
   const { type, localhostProfile } = profile;
   const field = what === 'seccomp' ? 'seccompProfile' : 'appArmorProfile';
-  if (!type) errors.required(`${at}.type`, `type is required when ${field} is set`);
-  else if (type === 'Localhost') {
-    if (!localhostProfile?.trim()) {
-      errors.required(`${at}.localhostProfile`, `must be set when ${what} type is Localhost`);
-    } else if (what === 'seccomp') validateLocalPath(errors, `${at}.localhostProfile`, localhostProfile);
-  } else {
-    if (localhostProfile !== undefined) {
-      const text = `can only be set when ${what} type is Localhost`;
-      errors.invalid(`${at}.localhostProfile`, localhostProfile, text);
-    }
-    errors.oneOf(`${at}.type`, type, PROFILES);
+  const path = `${at}.localhostProfile`;
+  const isKnown = errors.passes(() => {
+    if (errors.present(`${at}.type`, type, `type is required when ${field} is set`))
+      errors.oneOf(`${at}.type`, type, PROFILES);
+  });
+  if (type !== 'Localhost') {
+    if (localhostProfile === undefined || (!isKnown && what === 'AppArmor')) return;
+    errors.invalid(path, localhostProfile, `can only be set when ${what} type is Localhost`);
+  } else if (localhostProfile === undefined || (what === 'AppArmor' && localhostProfile === '')) {
+    errors.required(path, `must be set when ${what} type is Localhost`);
+  } else if (what === 'seccomp') validateLocalPath(errors, path, localhostProfile);
+  else if (localhostProfile !== localhostProfile.trim()) {
+    errors.invalid(path, localhostProfile, 'must not be padded with whitespace');
   }
 }
 
@@ -78,7 +80,7 @@ export function validatePodSecurity(errors: FieldErrors, at: string, spec: Sent<
   const context = spec.securityContext;
   if (spec.shareProcessNamespace === true && spec.hostPID === true) {
     const text = 'ShareProcessNamespace and HostPID cannot both be enabled';
-    errors.invalid(`${at}.shareProcessNamespace`, true, text);
+    errors.invalid(`${at}.securityContext.shareProcessNamespace`, true, text);
   }
   if (spec.hostUsers === false) {
     for (const field of ['hostNetwork', 'hostPID', 'hostIPC'] as const) {

@@ -1,7 +1,7 @@
 /** Rules of label selectors and resource amounts, shared by many kinds. */
 import { dns1123Subdomain, labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly, LabelSelector } from '../object.js';
-import { parseQuantity } from '../quantity.js';
+import { parseQuantity, QuantityError } from '../quantity.js';
 import type { ResourceRequirements } from '../types/core-v1.js';
 import { type FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
@@ -40,6 +40,29 @@ export function validateLabelSelector(
   });
 }
 
+export function validateContainerResourceName(errors: FieldErrors, at: string, name: string): void {
+  const isQualified = errors.passes(() => errors.check(at, name, qualifiedName));
+  if (name.includes('/')) {
+    if (isExtended(name) || name.split('/')[0]?.endsWith('kubernetes.io')) return;
+    errors.invalid(at, name, "doesn't follow extended resource name standard");
+  } else if (!CONTAINER_RESOURCES.has(name) && !name.startsWith('hugepages-')) {
+    if (isQualified && !STANDARD_RESOURCES.has(name)) {
+      errors.invalid(at, name, 'must be a standard resource type or fully qualified');
+    }
+    errors.invalid(at, name, 'must be a standard resource for containers');
+  }
+}
+
+/** Huge pages come whole. */
+function isWholePages(name: string, bytes: number): boolean {
+  try {
+    return bytes % parseQuantity(name.slice('hugepages-'.length)).value === 0;
+  } catch (error) {
+    if (error instanceof QuantityError) return false;
+    throw error;
+  }
+}
+
 /** One amount of a container or an overhead, at `field[name]`. */
 function validateAmount(errors: FieldErrors, field: string, name: string, amount: string | number): void {
   if (CONTAINER_RESOURCES.has(name)) {
@@ -47,17 +70,13 @@ function validateAmount(errors: FieldErrors, field: string, name: string, amount
     return;
   }
   const at = `${field}[${name}]`;
-  errors.check(at, name, qualifiedName);
-  const hugePages = name.startsWith('hugepages-');
-  if (!name.includes('/') && !hugePages) {
-    if (!STANDARD_RESOURCES.has(name)) errors.invalid(at, name, 'must be a standard resource type or fully qualified');
-    errors.invalid(at, name, 'must be a standard resource for containers');
-  } else if (name.includes('/') && !isExtended(name) && !name.split('/')[0]?.endsWith('kubernetes.io')) {
-    errors.invalid(at, name, "doesn't follow extended resource name standard");
-  }
+  validateContainerResourceName(errors, at, name);
   const quantity = parseQuantity(amount);
   if (quantity.isNegative) errors.invalid(at, String(amount), 'must be greater than or equal to 0');
   if (isExtended(name) && quantity.milliValue % 1000 !== 0) errors.invalid(at, String(amount), 'must be an integer');
+  if (name.startsWith('hugepages-') && !isWholePages(name, quantity.value)) {
+    errors.invalid(at, String(amount), `${amount} is not positive integer multiple of ${name}`);
+  }
 }
 
 const isNegative = (amount: string | number) => String(amount).startsWith('-') && parseQuantity(amount).isNegative;
@@ -126,6 +145,10 @@ export function domainPrefixedPath(errors: FieldErrors, field: string, path: str
 const PERCENT = /^[0-9]+%$/;
 const PERCENT_TEXT =
   "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";
+
+/** What is no percentage counts as zero, and is refused by itself. */
+export const isZeroAmount = (value: number | string | undefined): boolean =>
+  typeof value === 'string' ? !PERCENT.test(value) || parseInt(value, 10) === 0 : !value;
 
 /** A count or a percentage, neither below zero. */
 export function validateIntOrPercent(errors: FieldErrors, field: string, value: number | string | undefined): void {

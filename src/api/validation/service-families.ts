@@ -14,12 +14,17 @@ const isIpv6 = (ip: string) => ip.includes(':');
 export function validateServiceFamilies(errors: FieldErrors, spec: Spec): void {
   const { type, clusterIP = '', clusterIPs = [], ipFamilies = [], ipFamilyPolicy } = spec;
   if (type === 'ExternalName') {
-    if (clusterIP !== '') errors.forbidden(`${IPS}[0]`, 'may not be set when `type` is ExternalName');
+    const text = 'may not be set for ExternalName services';
+    if (clusterIP !== '' || clusterIPs.length > 0) errors.forbidden(IPS, text);
+    if (ipFamilies.length > 0) errors.forbidden(FAMILIES, text);
+    if (ipFamilyPolicy !== undefined) errors.forbidden(POLICY, text);
     return;
   }
   const before = errors.list.length;
-  if (clusterIP !== '' && clusterIPs.length > 0 && clusterIPs[0] !== clusterIP) {
-    errors.invalid(`${IPS}[0]`, clusterIPs, 'first value must match `clusterIP`');
+  if (clusterIPs.length > 0 && (clusterIP === '' || clusterIPs[0] !== clusterIP)) {
+    const text =
+      clusterIP === '' ? 'must be empty when `clusterIP` is not specified' : 'first value must match `clusterIP`';
+    errors.invalid(IPS, clusterIPs, text);
   }
   const seen = new Set<string>();
   ipFamilies.forEach((family, index) => {

@@ -1,11 +1,9 @@
-/** Rules of Services, Endpoints and EndpointSlices. */
-import { inNetwork, ipFamilyOf, parseAddress, requireNetwork } from '../../base/ip-address.js';
-import { dns1123Label, dns1123Subdomain, portNumber } from '../names.js';
+/** Rules of Services. */
+import { dns1123Label, dns1123Subdomain, portNumber, qualifiedName } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import { SOURCE_RANGES_ANNOTATION, sourceRangesOf } from '../source-ranges.js';
-import { semanticEqual } from '../strategy/equality.js';
-import type { Endpoints, Service } from '../types/core-v1.js';
-import type { EndpointSlice } from '../types/discovery-v1.js';
+import { isExternal, needsHealthCheckPort } from '../strategy/service.js';
+import type { Service } from '../types/core-v1.js';
 import { validateCidr, validateRoutableIp } from './addresses.js';
 import { validatePortReference } from './container.js';
 import type { FieldErrors } from './field-errors.js';
@@ -15,14 +13,12 @@ import { validateFamiliesUpdate, validateServiceFamilies } from './service-famil
 
 const TYPES = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
-/** Upstream's limits of an EndpointSlice. */
-const MAX_ENDPOINTS = 1000;
-const MAX_SLICE_PORTS = 20_000;
-const MAX_ADDRESSES = 100;
 
-type Ports = NonNullable<DeepReadonly<Service>['spec']>['ports'];
+type Spec = NonNullable<DeepReadonly<Service>['spec']>;
 
-function validatePorts(errors: FieldErrors, ports: Ports, headless: boolean): void {
+const ONLY_BALANCERS = "may only be used when `type` is 'LoadBalancer'";
+
+function validatePorts(errors: FieldErrors, { ports, type }: Spec): void {
   const names = new Set<string>();
   const numbers = new Set<string>();
   const nodePorts = new Set<string>();
@@ -39,8 +35,9 @@ function validatePorts(errors: FieldErrors, ports: Ports, headless: boolean): vo
     if (!port.protocol) errors.required(`${at}.protocol`);
     else errors.oneOf(`${at}.protocol`, port.protocol, PROTOCOLS);
     validatePortReference(errors, `${at}.targetPort`, port.targetPort);
-    if (headless && port.nodePort)
-      errors.invalid(`${at}.nodePort`, port.nodePort, 'may not be set for headless services');
+    errors.givenName(`${at}.appProtocol`, port.appProtocol, qualifiedName);
+    if (port.nodePort && type === 'ClusterIP')
+      errors.forbidden(`${at}.nodePort`, "may not be used when `type` is 'ClusterIP'");
     const key = `${port.protocol}/${port.port}`;
     if (numbers.has(key)) errors.duplicate(at, { protocol: port.protocol, port: port.port });
     numbers.add(key);
@@ -51,7 +48,7 @@ function validatePorts(errors: FieldErrors, ports: Ports, headless: boolean): vo
   });
 }
 
-function validateAffinity(errors: FieldErrors, spec: NonNullable<DeepReadonly<Service>['spec']>): void {
+function validateAffinity(errors: FieldErrors, spec: Spec): void {
   if (!spec.sessionAffinity) errors.required('spec.sessionAffinity');
   else errors.oneOf('spec.sessionAffinity', spec.sessionAffinity, ['ClientIP', 'None']);
   const seconds = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds;
@@ -76,14 +73,42 @@ export function validateService(errors: FieldErrors, service: DeepReadonly<Servi
   } else if ((spec.ports ?? []).length === 0 && !headless) {
     errors.required('spec.ports');
   }
-  validatePorts(errors, spec.ports, headless);
+  validatePorts(errors, spec);
   validateLabels(errors, 'spec.selector', spec.selector);
   validateAffinity(errors, spec);
   validateServiceFamilies(errors, spec);
   (spec.externalIPs ?? []).forEach((ip, index) => validateRoutableIp(errors, `spec.externalIPs[${index}]`, ip));
-  errors.oneOf('spec.externalTrafficPolicy', spec.externalTrafficPolicy, ['Cluster', 'Local']);
-  errors.oneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']);
   validateSourceRanges(errors, service);
+  validateBalancing(errors, spec);
+  validateTrafficPolicies(errors, spec);
+}
+
+function validateBalancing(errors: FieldErrors, spec: Spec): void {
+  if (spec.type === 'LoadBalancer') {
+    errors.givenName('spec.loadBalancerClass', spec.loadBalancerClass, qualifiedName);
+    return;
+  }
+  for (const field of ['allocateLoadBalancerNodePorts', 'loadBalancerClass'] as const) {
+    if (spec[field] !== undefined) errors.forbidden(`spec.${field}`, ONLY_BALANCERS);
+  }
+}
+
+function validateTrafficPolicies(errors: FieldErrors, spec: Spec): void {
+  const { externalTrafficPolicy, healthCheckNodePort } = spec;
+  if (isExternal(spec)) errors.oneOf('spec.externalTrafficPolicy', externalTrafficPolicy, ['Cluster', 'Local']);
+  else if (externalTrafficPolicy) {
+    const text = 'may only be set for externally-accessible services';
+    errors.invalid('spec.externalTrafficPolicy', externalTrafficPolicy, text);
+  }
+  if (healthCheckNodePort) {
+    const details = needsHealthCheckPort(spec)
+      ? portNumber(healthCheckNodePort)
+      : ["may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"];
+    for (const detail of details) errors.invalid('spec.healthCheckNodePort', healthCheckNodePort, detail);
+  }
+  errors.oneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']);
+  const newer = errors.features.minor >= 36 ? ['PreferSameZone', 'PreferSameNode'] : [];
+  errors.oneOf('spec.trafficDistribution', spec.trafficDistribution, ['PreferClose', ...newer]);
 }
 
 function validateSourceRanges(errors: FieldErrors, service: DeepReadonly<Service>): void {
@@ -91,95 +116,34 @@ function validateSourceRanges(errors: FieldErrors, service: DeepReadonly<Service
   if (ranges.length === 0) return;
   const listed = (service.spec?.loadBalancerSourceRanges ?? []).length > 0;
   const field = listed ? 'spec.LoadBalancerSourceRanges' : `metadata.annotations[${SOURCE_RANGES_ANNOTATION}]`;
-  if (service.spec?.type !== 'LoadBalancer') errors.forbidden(field, "may only be used when `type` is 'LoadBalancer'");
+  if (service.spec?.type !== 'LoadBalancer') errors.forbidden(field, ONLY_BALANCERS);
   ranges.forEach((range, index) => validateCidr(errors, listed ? `${field}[${index}]` : field, range));
 }
 
-export const validateServiceStatus = (errors: FieldErrors, { status }: DeepReadonly<Service>) =>
+export function validateServiceStatus(errors: FieldErrors, { status }: DeepReadonly<Service>): void {
   validateLoadBalancer(errors, status?.loadBalancer?.ingress);
+  status?.loadBalancer?.ingress?.forEach(({ ip, ipMode }, index) => {
+    const field = `status.loadBalancer.ingress[${index}].ipMode`;
+    if (ipMode !== undefined && !ip) errors.forbidden(field, 'may not be specified when `ip` is not set');
+    else errors.oneOf(field, ipMode, ['Proxy', 'VIP']);
+  });
+}
 
 export function validateServiceUpdate(
   errors: FieldErrors,
-  service: DeepReadonly<Service>,
-  old: DeepReadonly<Service>,
+  { spec = {} }: DeepReadonly<Service>,
+  { spec: old = {} }: DeepReadonly<Service>,
 ): void {
-  const { type } = service.spec ?? {};
-  validateFamiliesUpdate(errors, service.spec ?? {}, old.spec ?? {});
-  const loadBalancerClass = old.spec?.loadBalancerClass;
+  validateFamiliesUpdate(errors, spec, old);
   if (
-    loadBalancerClass !== undefined &&
-    type === 'LoadBalancer' &&
-    service.spec?.loadBalancerClass !== loadBalancerClass
+    old.loadBalancerClass !== undefined &&
+    spec.type === 'LoadBalancer' &&
+    spec.loadBalancerClass !== old.loadBalancerClass
   ) {
-    errors.invalid('spec.loadBalancerClass', service.spec?.loadBalancerClass ?? '', 'may not change once set');
+    errors.invalid('spec.loadBalancerClass', spec.loadBalancerClass, 'may not change once set');
   }
-}
-
-/**
- * Unlike upstream, addresses of 127.64.0.0/10 are taken: pods of the `process` runtime have them, and the userspace proxy
- * serves them on the machine where they mean something.
- */
-const PROCESS_PODS = requireNetwork('127.64.0.0/10');
-
-function validateAddress(errors: FieldErrors, field: string, ip: string | undefined): void {
-  const address = parseAddress(ip);
-  if (address === undefined || !inNetwork(address, PROCESS_PODS)) validateRoutableIp(errors, field, ip);
-}
-
-export function validateEndpoints(errors: FieldErrors, endpoints: DeepReadonly<Endpoints>): void {
-  (endpoints.subsets ?? []).forEach(({ addresses = [], notReadyAddresses = [], ports = [] }, index) => {
-    const at = `subsets[${index}]`;
-    if (addresses.length === 0 && notReadyAddresses.length === 0) {
-      errors.required(at, 'must specify `addresses` or `notReadyAddresses`');
-    }
-    addresses.forEach(({ ip }, at2) => validateAddress(errors, `${at}.addresses[${at2}].ip`, ip));
-    notReadyAddresses.forEach(({ ip }, at2) => validateAddress(errors, `${at}.notReadyAddresses[${at2}].ip`, ip));
-    ports.forEach((port, at2) => {
-      const field = `${at}.ports[${at2}]`;
-      if (!port.name && ports.length > 1) errors.required(`${field}.name`);
-      else if (port.name) errors.check(`${field}.name`, port.name, dns1123Label);
-      for (const detail of portNumber(port.port ?? 0)) errors.invalid(`${field}.port`, port.port ?? 0, detail);
-      errors.oneOf(`${field}.protocol`, port.protocol, PROTOCOLS);
-    });
-  });
-}
-
-export function validateEndpointSlice(errors: FieldErrors, slice: DeepReadonly<EndpointSlice>): void {
-  const { addressType, ports = [] } = slice;
-  // What the schema requires may still be absent in what a client sent.
-  const endpoints = slice.endpoints ?? [];
-  if (!addressType) errors.required('addressType');
-  else errors.oneOf('addressType', addressType, ['FQDN', 'IPv4', 'IPv6']);
-  if (endpoints.length > MAX_ENDPOINTS) errors.tooMany('endpoints', endpoints.length, MAX_ENDPOINTS);
-  endpoints.forEach((endpoint, index) => {
-    const { hostname } = endpoint;
-    const addresses = endpoint.addresses ?? [];
-    const at = `endpoints[${index}].addresses`;
-    if (addresses.length === 0) errors.required(at, 'must contain at least 1 address');
-    if (addresses.length > MAX_ADDRESSES) errors.tooMany(at, addresses.length, MAX_ADDRESSES);
-    addresses.forEach((address, at2) => {
-      const parsed = parseAddress(address);
-      if (addressType === 'FQDN') errors.check(`${at}[${at2}]`, address, dns1123Subdomain);
-      else if ((addressType === 'IPv4' || addressType === 'IPv6') && (!parsed || ipFamilyOf(parsed) !== addressType)) {
-        errors.invalid(`${at}[${at2}]`, address, `must be a valid ${addressType} address`);
-      } else validateAddress(errors, `${at}[${at2}]`, address);
-    });
-    if (hostname !== undefined) errors.check(`endpoints[${index}].hostname`, hostname, dns1123Label);
-  });
-  if (ports.length > MAX_SLICE_PORTS) errors.tooMany('ports', ports.length, MAX_SLICE_PORTS);
-  const names = new Set<string>();
-  ports.forEach(({ name = '', protocol }, index) => {
-    if (name !== '') errors.check(`ports[${index}].name`, name, dns1123Label);
-    if (names.has(name)) errors.duplicate(`ports[${index}].name`, name);
-    names.add(name);
-    errors.oneOf(`ports[${index}].protocol`, protocol, PROTOCOLS);
-  });
-}
-
-export function validateEndpointSliceUpdate(
-  errors: FieldErrors,
-  slice: DeepReadonly<EndpointSlice>,
-  old: DeepReadonly<EndpointSlice>,
-): void {
-  if (!semanticEqual(slice.addressType, old.addressType)) errors.immutable('addressType', slice.addressType);
+  const hasPort = needsHealthCheckPort(spec) && needsHealthCheckPort(old) && old.healthCheckNodePort;
+  if (hasPort && spec.healthCheckNodePort !== old.healthCheckNodePort) {
+    errors.forbidden('spec.healthCheckNodePort', 'field is immutable');
+  }
 }

@@ -1,7 +1,7 @@
 /** Rules of `storage.k8s.io`. */
 import { dns1123Subdomain, qualifiedName } from '../names.js';
 import { parseQuantity } from '../quantity.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { sameField, semanticEqual, strictEqual } from '../strategy/equality.js';
 import type { CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment } from '../types/storage-v1.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateTopologies } from './node-selector.js';
@@ -12,7 +12,7 @@ import type { Sent } from './sent.js';
 const MAX_PARAMETERS = 512;
 const MAX_PARAMETERS_BYTES = 256 * 1024;
 const MAX_DRIVER_NAME = 63;
-const MAX_NODE_ID = 192;
+const MAX_NODE_ID = 256;
 
 const RECLAIM_POLICIES = ['Delete', 'Retain'];
 const FS_GROUP_POLICIES = ['File', 'None', 'ReadWriteOnceWithFSType'];
@@ -35,9 +35,7 @@ export function validateParameters(
 
 export function validateStorageClass(errors: FieldErrors, storage: Sent<StorageClass>): void {
   const { provisioner = '', parameters = {}, reclaimPolicy, volumeBindingMode } = storage;
-  if (provisioner === '') errors.required('provisioner');
-  else
-    for (const detail of qualifiedName(provisioner.toLowerCase())) errors.invalid('provisioner', provisioner, detail);
+  errors.requiredName('provisioner', provisioner.toLowerCase(), qualifiedName);
   validateParameters(errors, parameters);
   if (reclaimPolicy) errors.oneOf('reclaimPolicy', reclaimPolicy, RECLAIM_POLICIES);
   if (volumeBindingMode === undefined) errors.required('volumeBindingMode');
@@ -74,6 +72,7 @@ export function validateVolumeAttachment(errors: FieldErrors, { spec }: Sent<Vol
   else if (persistentVolumeName === '') {
     errors.required('spec.source.persistentVolumeName', 'must specify non empty persistentVolumeName');
   }
+  errors.givenName('spec.source.persistentVolumeName', persistentVolumeName, dns1123Subdomain);
   errors.check('spec.nodeName', spec?.nodeName ?? '', dns1123Subdomain);
 }
 
@@ -82,11 +81,16 @@ export function validateVolumeAttachmentUpdate(
   { spec }: Sent<VolumeAttachment>,
   old: Sent<VolumeAttachment>,
 ): void {
-  if (!semanticEqual(spec, old.spec)) errors.immutable('spec', spec);
+  if (!strictEqual(spec, old.spec)) errors.immutable('spec', spec);
 }
 
-export function validateCsiDriver(errors: FieldErrors, { metadata, spec }: Sent<CSIDriver>): void {
-  validateDriverName(errors, 'metadata.name', metadata?.name ?? '');
+export function validateVolumeAttachmentStatus(errors: FieldErrors, { status }: Sent<VolumeAttachment>): void {
+  for (const field of ['attachError', 'detachError'] as const) {
+    errors.between(`status.${field}.errorCode`, status?.[field]?.errorCode, 0, 2 ** 31 - 1);
+  }
+}
+
+export function validateCsiDriver(errors: FieldErrors, { spec }: Sent<CSIDriver>): void {
   for (const field of ['attachRequired', 'podInfoOnMount', 'storageCapacity', 'seLinuxMount'] as const) {
     if (spec?.[field] === undefined) errors.required(`spec.${field}`);
   }
@@ -118,7 +122,7 @@ export function validateCsiDriver(errors: FieldErrors, { metadata, spec }: Sent<
     );
   }
   for (const mode of spec?.volumeLifecycleModes ?? []) {
-    errors.oneOf('spec.volumeLifecycleModes', mode, ['Ephemeral', 'Persistent']);
+    errors.oneOf('spec.volumeLifecycleModes', mode, ['Persistent', 'Ephemeral']);
   }
 }
 
@@ -141,10 +145,10 @@ export function validateCsiNode(errors: FieldErrors, { spec }: Sent<CSINode>): v
     names.add(name);
     const keys = new Set<string>();
     for (const key of topologyKeys) {
-      if (key === '') errors.required(`${at}.topologyKeys`);
-      if (keys.has(key)) errors.duplicate(`${at}.topologyKeys`, key);
+      if (key === '') errors.required(at);
+      if (keys.has(key)) errors.duplicate(at, key);
       keys.add(key);
-      errors.check(`${at}.topologyKeys`, key, qualifiedName);
+      errors.check(at, key, qualifiedName);
     }
   });
 }
@@ -165,11 +169,8 @@ export function validateCsiNodeUpdate(errors: FieldErrors, { spec }: Sent<CSINod
 export function validateStorageCapacity(errors: FieldErrors, capacity: Sent<CSIStorageCapacity>): void {
   if (capacity.nodeTopology !== undefined) validateLabelSelector(errors, 'nodeTopology', capacity.nodeTopology);
   errors.check('storageClassName', capacity.storageClassName ?? '', dns1123Subdomain);
-  for (const field of ['capacity', 'maximumVolumeSize'] as const) {
-    const amount = capacity[field];
-    if (amount !== undefined && parseQuantity(amount).isNegative) {
-      errors.invalid(field, String(amount), 'must be greater than or equal to 0');
-    }
+  if (parseQuantity(capacity.capacity ?? 0).isNegative) {
+    errors.invalid('capacity', String(capacity.capacity), 'must be greater than or equal to 0');
   }
 }
 
@@ -179,6 +180,6 @@ export function validateStorageCapacityUpdate(
   old: Sent<CSIStorageCapacity>,
 ): void {
   for (const field of ['nodeTopology', 'storageClassName'] as const) {
-    if (!semanticEqual(capacity[field], old[field])) errors.immutable(field, capacity[field]);
+    if (!sameField(capacity, old, field)) errors.immutable(field, capacity[field]);
   }
 }

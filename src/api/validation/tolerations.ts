@@ -20,7 +20,7 @@ export function validateTolerations(
     else if (operator !== 'Exists') {
       errors.invalid(
         `${at}.operator`,
-        operator,
+        toleration.operator ?? '',
         'operator must be Exists when `key` is empty, which means "match all values and all keys"',
       );
     }
@@ -30,7 +30,7 @@ export function validateTolerations(
     if (operator === 'Equal') {
       if (value) errors.check(`${at}.operator`, value, labelValue);
     } else if (operator === 'Exists') {
-      if (value) errors.invalid(`${at}.operator`, toleration, "value must be empty when `operator` is 'Exists'");
+      if (value) errors.invalid(`${at}.operator`, value, "value must be empty when `operator` is 'Exists'");
     } else errors.notSupported(`${at}.operator`, operator, ['Equal', 'Exists']);
     if (effect) errors.oneOf(`${at}.effect`, effect, EFFECTS);
   });

@@ -11,16 +11,15 @@ import { validateMetadata, validateMetadataUpdate } from './metadata.js';
 import { RULES } from './rules.js';
 import { validateBySchema } from './schema-rules.js';
 
-/** The rules of the kind, then the schema's for fields that have no complaint yet. */
+/** The rules of the kind. If they find nothing, the schema's, which catch values that no rule looks at. */
 function validateSpec(errors: FieldErrors, info: ResourceInfo, object: KubeObject): void {
   const rules = RULES[`${info.group}/${info.kind}`];
-  rules?.rule?.(errors, object);
-  const bySchema = new FieldErrors();
-  validateBySchema(bySchema, info.schema, object, { required: rules === undefined, status: false });
-  if (bySchema.list.length === 0) return;
-  const known = new Set(errors.list.map(({ field }) => field));
-  errors.list.push(...bySchema.list.filter(({ field }) => !known.has(field)));
+  if (!errors.passes(() => rules?.rule?.(errors, object)) || rules?.isExhaustive) return;
+  validateBySchema(errors, info.schema, object, rules === undefined);
 }
+
+/** Without positions in lists, so that an entry may move. */
+const keyOf = ({ field, message }: FieldError) => `${field.replace(/\[\d+\]/g, '[]')}\n${message}`;
 
 /** Validation ratcheting: an error that the stored object has too does not block an update, so that rules can become stricter. */
 function ratcheted(
@@ -29,18 +28,22 @@ function ratcheted(
   old: KubeObject,
   check: (errors: FieldErrors, object: KubeObject) => void,
 ): void {
-  const [now, before] = [new FieldErrors(), new FieldErrors()];
+  const [now, before] = [new FieldErrors(errors.features), new FieldErrors(errors.features)];
   check(now, object);
   if (now.list.length === 0) return;
   check(before, old);
-  const keyOf = ({ field, message }: FieldError) => `${field}\n${message}`;
-  const stored = new Set(before.list.map(keyOf));
-  for (const error of now.list) if (!stored.has(keyOf(error))) errors.list.push(error);
+  const stored = new Map<string, number>();
+  for (const key of before.list.map(keyOf)) stored.set(key, (stored.get(key) ?? 0) + 1);
+  for (const error of now.list) {
+    const left = stored.get(keyOf(error)) ?? 0;
+    if (left === 0) errors.list.push(error);
+    else stored.set(keyOf(error), left - 1);
+  }
 }
 
 /** All errors of an object that is about to be created: decoded, defaulted and prepared. Empty means valid. */
 export function validateCreate(info: ResourceInfo, object: KubeObject): FieldError[] {
-  const errors = new FieldErrors();
+  const errors = new FieldErrors(info.features);
   validateMetadata(errors, info, object.metadata);
   if (info.rules !== undefined) return [...errors.list, ...info.rules.validateCreate(object)];
   RULES[`${info.group}/${info.kind}`]?.create?.(errors, object);
@@ -58,18 +61,13 @@ export function validateUpdate(
   old: KubeObject,
   subresource: string,
 ): FieldError[] {
-  const errors = new FieldErrors();
+  const errors = new FieldErrors(info.features);
   validateMetadataUpdate(errors, object, old);
-  validateMetadata(errors, info, object.metadata);
+  ratcheted(errors, object, old, (found, one) => validateMetadata(found, info, one.metadata));
   if (info.rules !== undefined) return [...errors.list, ...info.rules.validateUpdate(object, old, subresource)];
   const rules = RULES[`${info.group}/${info.kind}`];
-  if (subresource === 'status') {
-    ratcheted(errors, object, old, (found, one) => rules?.status?.(found, one));
-    rules?.subresources?.[subresource]?.(errors, object, old);
-    validateBySchema(errors, info.schema, object, { required: false, status: true });
-    return errors.list;
-  }
-  ratcheted(errors, object, old, (found, one) => validateSpec(found, info, one));
+  if (subresource === 'status') ratcheted(errors, object, old, (found, one) => rules?.status?.(found, one));
+  else ratcheted(errors, object, old, (found, one) => validateSpec(found, info, one));
   if (subresource === '') rules?.update?.(errors, object, old);
   else rules?.subresources?.[subresource]?.(errors, object, old);
   return errors.list;

@@ -1,9 +1,9 @@
-/** Rules of volume sources: of pods and, for what both have, of PersistentVolumes. */
-import { configMapKey, dns1123Label } from '../names.js';
+/** Rules of the volumes of a pod. */
+import { dns1123Label, dns1123Subdomain } from '../names.js';
 import { parseQuantity } from '../quantity.js';
 import type {
   DownwardAPIVolumeFile,
-  PersistentVolumeSource,
+  PersistentVolumeClaimTemplate,
   PodSpec,
   VolumeProjection,
   VolumeSource,
@@ -11,36 +11,10 @@ import type {
 import { validateClaimSpec } from './claims.js';
 import type { FieldErrors } from './field-errors.js';
 import { VOLUME_FIELDS, validateFieldRef, validateResourceFieldRef } from './field-references.js';
-
+import { validateAnnotations, validateLabels } from './metadata.js';
 import type { Sent } from './sent.js';
 import { validateDriverName } from './storage.js';
-
-/** Fields of a source that must not be empty. */
-const REQUIRED: Readonly<Record<string, readonly string[]>> = {
-  awsElasticBlockStore: ['volumeID'],
-  azureDisk: ['diskName', 'diskURI'],
-  azureFile: ['secretName', 'shareName'],
-  cephfs: ['monitors'],
-  cinder: ['volumeID'],
-  flexVolume: ['driver'],
-  gcePersistentDisk: ['pdName'],
-  gitRepo: ['repository'],
-  glusterfs: ['endpoints', 'path'],
-  hostPath: ['path'],
-  iscsi: ['targetPortal', 'iqn'],
-  nfs: ['server', 'path'],
-  persistentVolumeClaim: ['claimName'],
-  photonPersistentDisk: ['pdID'],
-  portworxVolume: ['volumeID'],
-  quobyte: ['registry', 'volume'],
-  rbd: ['monitors', 'image'],
-  scaleIO: ['gateway', 'system', 'volumeName'],
-  secret: ['secretName'],
-  configMap: ['name'],
-  vsphereVolume: ['volumePath'],
-};
-
-const isEmpty = (value: unknown) => value === undefined || value === '' || (Array.isArray(value) && value.length === 0);
+import { validateVolumeSource } from './volume-sources.js';
 
 /** A path inside a volume: relative and without a way up. */
 export function validateLocalPath(errors: FieldErrors, field: string, path: string): void {
@@ -65,7 +39,7 @@ function validateMode(errors: FieldErrors, field: string, mode: number | undefin
 
 function validateItems(errors: FieldErrors, field: string, items: Items): void {
   items?.forEach(({ key, path, mode }, index) => {
-    errors.requiredName(`${field}[${index}].key`, key, configMapKey);
+    errors.present(`${field}[${index}].key`, key);
     validateFilePath(errors, `${field}[${index}].path`, path);
     validateMode(errors, `${field}[${index}].mode`, mode);
   });
@@ -73,11 +47,10 @@ function validateItems(errors: FieldErrors, field: string, items: Items): void {
 
 function validateDownward(
   errors: FieldErrors,
-  field: string,
+  at: string,
   items: readonly Sent<DownwardAPIVolumeFile>[] | undefined,
 ): void {
-  items?.forEach(({ path, fieldRef, resourceFieldRef, mode }, index) => {
-    const at = `${field}[${index}]`;
+  items?.forEach(({ path, fieldRef, resourceFieldRef, mode }) => {
     validateFilePath(errors, `${at}.path`, path);
     if (fieldRef !== undefined) {
       validateFieldRef(errors, `${at}.fieldRef`, fieldRef, VOLUME_FIELDS);
@@ -95,54 +68,56 @@ function validateDownward(
 const MIN_TOKEN = 600;
 const MAX_TOKEN = 2 ** 32;
 
-function validateProjection(errors: FieldErrors, at: string, source: Sent<VolumeProjection>): void {
-  const kinds = Object.keys(source);
-  for (const extra of kinds.slice(1)) errors.forbidden(`${at}.${extra}`, 'may not specify more than 1 volume type');
-  if (kinds.length === 0) errors.required(at, 'must specify a projection source');
-  const { secret, configMap, downwardAPI, serviceAccountToken: token } = source;
-  if (secret !== undefined) {
-    errors.present(`${at}.secret.name`, secret.name);
-    validateItems(errors, `${at}.secret.items`, secret.items);
-  }
-  if (configMap !== undefined) {
-    errors.present(`${at}.configMap.name`, configMap.name);
-    validateItems(errors, `${at}.configMap.items`, configMap.items);
-  }
-  if (downwardAPI !== undefined) validateDownward(errors, `${at}.downwardAPI.items`, downwardAPI.items);
-  if (token === undefined) return;
-  const seconds = token.expirationSeconds ?? MIN_TOKEN;
+function validateToken(errors: FieldErrors, at: string, seconds: number | bigint = MIN_TOKEN): void {
   const field = `${at}.serviceAccountToken.expirationSeconds`;
   if (seconds < MIN_TOKEN) errors.invalid(field, seconds, 'may not specify a duration less than 10 minutes');
   else if (seconds > MAX_TOKEN) errors.invalid(field, seconds, 'may not specify a duration larger than 2^32 seconds');
-  validateFilePath(errors, `${at}.serviceAccountToken.path`, token.path);
 }
 
-/** Checks what is inside of whatever sources a volume names. */
-export function validateVolumeSource(
-  errors: FieldErrors,
-  at: string,
-  volume: Sent<VolumeSource> | Sent<PersistentVolumeSource>,
-): void {
-  const parts = volume as Readonly<Record<string, Readonly<Record<string, unknown>> | undefined>>;
-  for (const name in parts) {
-    const source = parts[name];
-    const fields = REQUIRED[name];
-    if (fields === undefined || source === undefined) continue;
-    for (const field of fields) if (isEmpty(source[field])) errors.required(`${at}.${name}.${field}`);
+function validateProjections(errors: FieldErrors, field: string, sources: readonly Sent<VolumeProjection>[]): void {
+  const paths = new Set<string>();
+  const claim = (owner: string | undefined, items: readonly Sent<{ path: string }>[] = []) => {
+    for (const { path } of items) {
+      if (!path) continue;
+      if (paths.has(path)) errors.invalid(field, owner ?? path, 'conflicting duplicate paths');
+      paths.add(path);
+    }
+  };
+  sources.forEach((source, index) => {
+    const at = `${field}.sources[${index}]`;
+    for (const kind of ['secret', 'configMap'] as const) {
+      if (source[kind] === undefined) continue;
+      const { name = '', items } = source[kind];
+      errors.present(`${at}.${kind}.name`, name);
+      validateItems(errors, `${at}.${kind}.items`, items);
+      claim(name, items);
+    }
+    const { downwardAPI, serviceAccountToken: token } = source;
+    validateDownward(errors, `${at}.downwardAPI`, downwardAPI?.items);
+    claim(undefined, downwardAPI?.items);
+    if (token !== undefined) {
+      validateToken(errors, at, token.expirationSeconds);
+      validateFilePath(errors, `${field}.path`, token.path);
+    }
+    if (Object.keys(source).length > 1) errors.forbidden(at, 'may not specify more than 1 volume type per source');
+  });
+}
+
+/** The claim's name and owner follow from the pod. */
+function validateClaimTemplate(errors: FieldErrors, at: string, template: Sent<PersistentVolumeClaimTemplate>): void {
+  const { labels, annotations, ...others } = template.metadata ?? {};
+  validateAnnotations(errors, `${at}.metadata.annotations`, annotations as Record<string, string> | undefined);
+  validateLabels(errors, `${at}.metadata.labels`, labels as Record<string, string> | undefined);
+  for (const [name, value] of Object.entries(others)) {
+    if (value !== undefined && value !== null) errors.forbidden(`${at}.metadata.${name}`, 'cannot be set');
   }
-  const { hostPath, nfs } = volume;
-  if (hostPath?.path?.split('/').includes('..') === true) {
-    errors.invalid(`${at}.hostPath.path`, hostPath.path, "must not contain '..'");
-  }
-  if (nfs?.path && !nfs.path.startsWith('/')) errors.invalid(`${at}.nfs.path`, nfs.path, 'must be an absolute path');
-  for (const disk of ['gcePersistentDisk', 'awsElasticBlockStore'] as const) {
-    errors.between(`${at}.${disk}.partition`, volume[disk]?.partition, 0, 255);
-  }
+  validateClaimSpec(errors, `${at}.spec`, template.spec ?? {});
 }
 
 function validatePodSource(errors: FieldErrors, at: string, volume: Sent<VolumeSource>): void {
-  validateVolumeSource(errors, at, volume);
-  const { secret, configMap, projected, downwardAPI, emptyDir, csi, ephemeral } = volume;
+  const source = validateVolumeSource(errors, at, volume, false);
+  const { secret, configMap, projected, downwardAPI, emptyDir, gitRepo, csi, ephemeral } = source;
+  if (gitRepo?.directory) validateLocalPath(errors, `${at}.gitRepo.directory`, gitRepo.directory);
   if (secret !== undefined) {
     validateMode(errors, `${at}.secret.defaultMode`, secret.defaultMode);
     validateItems(errors, `${at}.secret.items`, secret.items);
@@ -153,13 +128,11 @@ function validatePodSource(errors: FieldErrors, at: string, volume: Sent<VolumeS
   }
   if (projected !== undefined) {
     validateMode(errors, `${at}.projected.defaultMode`, projected.defaultMode);
-    projected.sources?.forEach((source, index) =>
-      validateProjection(errors, `${at}.projected.sources[${index}]`, source),
-    );
+    validateProjections(errors, `${at}.projected`, projected.sources ?? []);
   }
   if (downwardAPI !== undefined) {
     validateMode(errors, `${at}.downwardAPI.defaultMode`, downwardAPI.defaultMode);
-    validateDownward(errors, `${at}.downwardAPI.items`, downwardAPI.items);
+    validateDownward(errors, `${at}.downwardAPI`, downwardAPI.items);
   }
   if (emptyDir?.sizeLimit !== undefined && parseQuantity(emptyDir.sizeLimit).isNegative) {
     errors.forbidden(`${at}.emptyDir.sizeLimit`, 'SizeLimit field must be a valid resource quantity');
@@ -167,33 +140,30 @@ function validatePodSource(errors: FieldErrors, at: string, volume: Sent<VolumeS
   if (csi !== undefined) {
     validateDriverName(errors, `${at}.csi.driver`, csi.driver ?? '');
     if (csi.nodePublishSecretRef !== undefined) {
-      errors.present(`${at}.csi.nodePublishSecretRef.name`, csi.nodePublishSecretRef.name);
+      errors.requiredName(`${at}.csi.nodePublishSecretRef.name`, csi.nodePublishSecretRef.name, dns1123Subdomain);
     }
   }
   if (ephemeral === undefined) return;
   const template = ephemeral.volumeClaimTemplate;
   if (template === undefined) errors.required(`${at}.ephemeral.volumeClaimTemplate`);
-  else validateClaimSpec(errors, `${at}.ephemeral.volumeClaimTemplate.spec`, template.spec ?? {});
+  else validateClaimTemplate(errors, `${at}.ephemeral.volumeClaimTemplate`, template);
 }
 
 /** The volumes of a pod by name; undefined as value for a source that has no claim. */
 export type VolumeNames = ReadonlyMap<string, 'claim' | 'other'>;
 
-/** Checks a pod's volumes and returns what containers may mount. */
+/** Checks a pod's volumes and returns the valid ones, which containers may mount. */
 export function validateVolumes(errors: FieldErrors, field: string, volumes: Sent<PodSpec>['volumes']): VolumeNames {
   const names = new Map<string, 'claim' | 'other'>();
   volumes?.forEach((volume, index) => {
     const at = `${field}[${index}]`;
-    let sources = 0;
-    for (const key in volume) {
-      if (key !== 'name' && ++sources > 1) errors.forbidden(`${at}.${key}`, 'may not specify more than 1 volume type');
-    }
-    if (sources === 0) errors.required(at, 'must specify a volume type');
-    validatePodSource(errors, at, volume);
-    const { name } = volume;
-    if (!errors.present(`${at}.name`, name)) return;
-    errors.check(`${at}.name`, name, dns1123Label);
-    if (names.has(name)) errors.duplicate(`${at}.name`, name);
+    const { name = '' } = volume;
+    const isValid = errors.passes(() => {
+      validatePodSource(errors, at, volume);
+      errors.requiredName(`${at}.name`, name, dns1123Label);
+      if (names.has(name)) errors.duplicate(`${at}.name`, name);
+    });
+    if (!isValid) return;
     const claims = volume.persistentVolumeClaim !== undefined || volume.ephemeral !== undefined;
     names.set(name, claims ? 'claim' : 'other');
   });

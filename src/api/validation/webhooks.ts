@@ -2,23 +2,21 @@
  * Rules of webhook configurations and of the parts they share with admission policies. Whether expressions compile is for
  * who evaluates them to say.
  */
-import { dns1123Subdomain, portNumber, qualifiedName } from '../names.js';
+import { dns1123Subdomain, qualifiedName } from '../names.js';
 import type {
   MatchCondition,
   MutatingWebhook,
   MutatingWebhookConfiguration,
   NamedRuleWithOperations,
-  ServiceReference,
   ValidatingWebhookConfiguration,
 } from '../types/admissionregistration-v1.js';
 import type { FieldErrors } from './field-errors.js';
 import { validateLabelSelector } from './selectors.js';
 import type { Sent } from './sent.js';
+import { validateClientConfig, validateReviewVersions } from './webhook-client.js';
 
 const OPERATIONS = ['*', 'CONNECT', 'CREATE', 'DELETE', 'UPDATE'];
-const REVIEW_VERSIONS = ['v1', 'v1beta1'];
 const MAX_CONDITIONS = 64;
-const URL_FORM = 'desired format: https://host[:port]/path';
 
 /** A name of at least three parts, as of a domain. */
 function validateQualified(errors: FieldErrors, field: string, name: string | undefined): void {
@@ -44,6 +42,9 @@ function validateResources(errors: FieldErrors, at: string, resources: readonly 
   if (resources.length === 0) {
     errors.required(at);
     return;
+  }
+  if (resources.includes('*') && resources.some((entry) => entry !== '*' && entry !== '' && !entry.includes('/'))) {
+    errors.invalid(at, resources, "if '*' is present, must not specify other resources without subresources");
   }
   const whole = new Set<string>();
   const subresources = new Set<string>();
@@ -103,52 +104,6 @@ export function validateMatchConditions(
   });
 }
 
-function validateUrl(errors: FieldErrors, at: string, text: string): void {
-  let url: URL;
-  try {
-    url = new URL(text);
-  } catch {
-    errors.required(at, `url must be a valid URL: parse ${JSON.stringify(text)}: invalid; ${URL_FORM}`);
-    return;
-  }
-  if (url.protocol !== 'https:') {
-    const text2 = `'https' is the only allowed URL scheme; ${URL_FORM}`;
-    errors.invalid(at, url.protocol.slice(0, -1), text2);
-  }
-  if (url.host === '') errors.invalid(at, url.host, `host must be specified; ${URL_FORM}`);
-  if (url.username !== '') errors.invalid(at, url.username, 'user information is not permitted in the URL');
-  if (url.hash !== '') errors.invalid(at, url.hash.slice(1), 'fragments are not permitted in the URL');
-  if (url.search !== '') errors.invalid(at, url.search.slice(1), 'query parameters are not permitted in the URL');
-}
-
-function validateService(errors: FieldErrors, at: string, service: Sent<ServiceReference>): void {
-  errors.present(`${at}.name`, service.name, 'service name is required');
-  errors.present(`${at}.namespace`, service.namespace, 'service namespace is required');
-  for (const detail of portNumber(service.port ?? 443)) {
-    errors.invalid(`${at}.port`, service.port, `port is not valid: ${detail}`);
-  }
-  const { path } = service;
-  if (!path) return;
-  if (!path.startsWith('/')) errors.invalid(`${at}.path`, path, "must start with a '/'");
-  const steps = path.slice(1).split('/');
-  if (path !== '/' && steps.slice(0, -1).includes('')) {
-    errors.invalid(`${at}.path`, path, `segment[${steps.indexOf('')}] may not be empty`);
-  }
-}
-
-export function validateClientConfig(
-  errors: FieldErrors,
-  at: string,
-  config: Sent<MutatingWebhook>['clientConfig'],
-): void {
-  const { url, service } = config ?? {};
-  if ((url === undefined) === (service === undefined)) {
-    errors.required(at, 'exactly one of url or service is required');
-  }
-  if (url !== undefined) validateUrl(errors, `${at}.url`, url);
-  if (service !== undefined) validateService(errors, `${at}.service`, service);
-}
-
 function validateWebhook(errors: FieldErrors, at: string, hook: Sent<MutatingWebhook>): void {
   validateQualified(errors, `${at}.name`, hook.name);
   validateRules(errors, `${at}.rules`, hook.rules);
@@ -169,16 +124,7 @@ function validateWebhook(errors: FieldErrors, at: string, hook: Sent<MutatingWeb
   validateClientConfig(errors, `${at}.clientConfig`, hook.clientConfig);
   validateMatchConditions(errors, `${at}.matchConditions`, hook.matchConditions);
   const versions = hook.admissionReviewVersions ?? [];
-  const field = `${at}.admissionReviewVersions`;
-  if (versions.length === 0) errors.required(field, `must specify one of ${REVIEW_VERSIONS.join(', ')}`);
-  else if (!versions.some((version) => REVIEW_VERSIONS.includes(version))) {
-    errors.invalid(field, versions, `must include at least one of ${REVIEW_VERSIONS.join(', ')}`);
-  }
-  const seen = new Set<string>();
-  versions.forEach((version, index) => {
-    if (seen.has(version)) errors.invalid(`${field}[${index}]`, version, 'duplicate version');
-    seen.add(version);
-  });
+  validateReviewVersions(errors, `${at}.admissionReviewVersions`, versions, 'must specify one of v1, v1beta1');
 }
 
 export function validateWebhooks(

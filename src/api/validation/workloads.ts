@@ -1,14 +1,22 @@
 /** Rules of the kinds that make pods. */
+import { isRecord } from '../../base/is-record.js';
+import { dns1123Label } from '../names.js';
 import { labelMatcher } from '../selectors/label.js';
 import type { DeepReadonly, LabelSelector } from '../object.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { sameField, semanticEqual, strictEqual } from '../strategy/equality.js';
 import type { ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet } from '../types/apps-v1.js';
 import type { PodTemplateSpec, ReplicationController } from '../types/core-v1.js';
-import { type FieldErrors, goMap } from './field-errors.js';
+import { validateClaimSpec } from './claims.js';
+import type { FieldErrors } from './field-errors.js';
 import { validateEndlessTemplate } from './pod-template.js';
-import { validateAtMost100Percent, validateIntOrPercent, validateLabelSelector } from './selectors.js';
+import { isZeroAmount, validateAtMost100Percent, validateIntOrPercent, validateLabelSelector } from './selectors.js';
 
 type Template = DeepReadonly<PodTemplateSpec> | undefined;
+
+export function selectorMismatch(errors: FieldErrors, template: Template): void {
+  const text = '`selector` does not match template `labels`';
+  errors.invalid('spec.template.metadata.labels', template?.metadata?.labels, text);
+}
 
 /** The selector must be there, not be empty, and choose the template's pods. */
 function validateSelector(
@@ -18,28 +26,17 @@ function validateSelector(
   kind: string,
 ): void {
   if (selector === undefined) {
-    errors.required('spec.selector');
-    return;
-  }
-  const before = errors.list.length;
-  validateLabelSelector(errors, 'spec.selector', selector);
-  if (errors.list.length > before) return;
-  const matcher = labelMatcher(selector);
-  if (matcher.empty) errors.invalid('spec.selector', selector, `empty selector is invalid for ${kind}`);
-  const labels = template?.metadata?.labels;
-  if (!matcher.matches(labels)) {
-    errors.invalidText('spec.template.metadata.labels', goMap(labels), '`selector` does not match template `labels`');
-  }
+    if (kind !== 'daemonset') errors.required('spec.selector');
+    selectorMismatch(errors, template);
+  } else if (errors.passes(() => validateLabelSelector(errors, 'spec.selector', selector))) {
+    const matcher = labelMatcher(selector);
+    if (matcher.empty) errors.invalid('spec.selector', selector, `empty selector is invalid for ${kind}`);
+    if (!matcher.matches(template?.metadata?.labels)) selectorMismatch(errors, template);
+  } else if (kind !== 'daemonset') errors.invalid('spec.selector', selector, 'invalid label selector');
 }
 
-const isZero = (value: number | string | undefined) =>
-  value === undefined || value === 0 || /^0+%$/.test(String(value));
-export function validateDeployment(errors: FieldErrors, { spec }: DeepReadonly<Deployment>): void {
-  if (spec === undefined) {
-    errors.required('spec.selector');
-    errors.required('spec.template');
-    return;
-  }
+export function validateDeployment(errors: FieldErrors, deployment: DeepReadonly<Deployment>): void {
+  const spec: Partial<NonNullable<typeof deployment.spec>> = deployment.spec ?? {};
   errors.nonNegative('spec.replicas', spec.replicas);
   validateSelector(errors, spec.selector, spec.template, 'deployment');
   validateEndlessTemplate(errors, 'spec.template', spec.template, 'ReplicaSet');
@@ -50,10 +47,12 @@ export function validateDeployment(errors: FieldErrors, { spec }: DeepReadonly<D
     const at = 'spec.strategy.rollingUpdate';
     validateIntOrPercent(errors, `${at}.maxUnavailable`, rollingUpdate?.maxUnavailable);
     validateIntOrPercent(errors, `${at}.maxSurge`, rollingUpdate?.maxSurge);
-    if (isZero(rollingUpdate?.maxUnavailable) && isZero(rollingUpdate?.maxSurge)) {
+    if (isZeroAmount(rollingUpdate?.maxUnavailable) && isZeroAmount(rollingUpdate?.maxSurge)) {
       errors.invalid(`${at}.maxUnavailable`, rollingUpdate?.maxUnavailable ?? 0, 'may not be 0 when `maxSurge` is 0');
     }
     validateAtMost100Percent(errors, `${at}.maxUnavailable`, rollingUpdate?.maxUnavailable);
+  } else if (type !== undefined && type !== 'Recreate') {
+    errors.notSupported('spec.strategy', spec.strategy, ['Recreate', 'RollingUpdate']);
   }
   errors.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
   errors.nonNegative('spec.revisionHistoryLimit', spec.revisionHistoryLimit);
@@ -83,17 +82,15 @@ export function validateReplicationController(
     errors.required('spec.template');
     return;
   }
-  const labels = spec.template.metadata?.labels;
-  if (!labelMatcher({ matchLabels: selector }).matches(labels)) {
-    errors.invalidText('spec.template.metadata.labels', goMap(labels), '`selector` does not match template `labels`');
-  }
+  const { template } = spec;
+  if (!labelMatcher({ matchLabels: selector }).matches(template.metadata?.labels)) selectorMismatch(errors, template);
   validateEndlessTemplate(errors, 'spec.template', spec.template, 'ReplicationController');
 }
 
 export function validateStatefulSet(errors: FieldErrors, { spec }: DeepReadonly<StatefulSet>): void {
   errors.nonNegative('spec.replicas', spec?.replicas);
   errors.nonNegative('spec.minReadySeconds', spec?.minReadySeconds);
-  errors.nonNegative('spec.revisionHistoryLimit', spec?.revisionHistoryLimit);
+  errors.optionalName('spec.serviceName', spec?.serviceName, dns1123Label);
   errors.nonNegative('spec.updateStrategy.rollingUpdate.partition', spec?.updateStrategy?.rollingUpdate?.partition);
   if (spec?.updateStrategy?.type === 'OnDelete' && spec.updateStrategy.rollingUpdate !== undefined) {
     errors.invalid(
@@ -118,19 +115,20 @@ export function validateStatefulSet(errors: FieldErrors, { spec }: DeepReadonly<
     errors.oneOf(field, spec?.persistentVolumeClaimRetentionPolicy?.[when], ['Retain', 'Delete']);
   }
   errors.nonNegative('spec.ordinals.start', spec?.ordinals?.start);
+  const templates = spec?.volumeClaimTemplates ?? [];
+  templates.forEach((claim, index) =>
+    validateClaimSpec(errors, `spec.volumeClaimTemplates[${index}].spec`, claim.spec ?? {}),
+  );
   // Claim templates become volumes of the same name in each pod.
-  const claims = (spec?.volumeClaimTemplates ?? []).map(({ metadata }) => ({
-    name: metadata?.name ?? '',
-    emptyDir: {},
-  }));
-  const names = new Set(claims.map(({ name }) => name));
+  const names = new Set(templates.map(({ metadata }) => metadata?.name ?? ''));
+  const claims = [...names].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
   const template = spec?.template;
   const podSpec = template?.spec;
   const own = (podSpec?.volumes ?? []).filter(({ name }) => !names.has(name));
   const complete =
     claims.length === 0 || podSpec === undefined
       ? template
-      : { ...template, spec: { ...podSpec, volumes: [...own, ...claims] } };
+      : { ...template, spec: { ...podSpec, volumes: [...claims, ...own] } };
   validateEndlessTemplate(errors, 'spec.template', complete, 'StatefulSet');
 }
 
@@ -139,36 +137,29 @@ export function validateDaemonSet(errors: FieldErrors, { spec }: DeepReadonly<Da
   validateEndlessTemplate(errors, 'spec.template', spec?.template, 'DaemonSet');
   errors.nonNegative('spec.minReadySeconds', spec?.minReadySeconds);
   errors.nonNegative('spec.revisionHistoryLimit', spec?.revisionHistoryLimit);
-  if (spec?.updateStrategy?.type !== 'RollingUpdate') return;
+  if (spec?.updateStrategy === undefined || spec.updateStrategy.type === 'OnDelete') return;
+  if (spec.updateStrategy.type !== 'RollingUpdate') {
+    errors.notSupported('spec.updateStrategy', spec.updateStrategy, ['RollingUpdate', 'OnDelete']);
+    return;
+  }
   const { maxUnavailable, maxSurge } = spec.updateStrategy.rollingUpdate ?? {};
   const at = 'spec.updateStrategy.rollingUpdate';
   validateIntOrPercent(errors, `${at}.maxUnavailable`, maxUnavailable);
   validateIntOrPercent(errors, `${at}.maxSurge`, maxSurge);
-  if (isZero(maxUnavailable) && isZero(maxSurge)) {
+  validateAtMost100Percent(errors, `${at}.maxUnavailable`, maxUnavailable);
+  validateAtMost100Percent(errors, `${at}.maxSurge`, maxSurge);
+  if (isZeroAmount(maxUnavailable) && isZeroAmount(maxSurge)) {
     errors.required(`${at}.maxUnavailable`, 'cannot be 0 when maxSurge is 0');
   }
-  if (!isZero(maxUnavailable) && !isZero(maxSurge)) {
+  if (!isZeroAmount(maxUnavailable) && !isZeroAmount(maxSurge)) {
     errors.invalid(`${at}.maxSurge`, maxSurge, 'may not be set when maxUnavailable is non-zero');
   }
 }
 
 type Selecting = DeepReadonly<{ spec?: { selector?: LabelSelector } }>;
 
-/** How Go prints a label selector. */
-function goSelector(selector: DeepReadonly<LabelSelector> | undefined): string {
-  const labels = goMap(selector?.matchLabels);
-  const expressions = selector?.matchExpressions;
-  const list =
-    expressions === undefined || expressions.length === 0
-      ? 'v1.LabelSelectorRequirement(nil)'
-      : `v1.LabelSelectorRequirement${JSON.stringify(expressions)}`;
-  return `v1.LabelSelector{MatchLabels:${labels}, MatchExpressions:[]${list}}`;
-}
-
-export function validateSelectorUpdate(errors: FieldErrors, object: Selecting, old: Selecting): void {
-  const selector = object.spec?.selector;
-  if (semanticEqual(selector, old.spec?.selector)) return;
-  errors.invalidText('spec.selector', goSelector(selector), 'field is immutable');
+export function validateSelectorUpdate(errors: FieldErrors, { spec }: Selecting, old: Selecting): void {
+  if (!sameField(spec, old.spec, 'selector')) errors.immutable('spec.selector', spec?.selector);
 }
 
 /** What may change in a StatefulSet's spec. */
@@ -188,8 +179,10 @@ export function validateStatefulSetUpdate(
   old: DeepReadonly<StatefulSet>,
 ): void {
   const frozen = (spec: object | undefined) =>
-    Object.fromEntries(Object.entries(spec ?? {}).filter(([name]) => !STATEFULSET_MUTABLE.includes(name)));
-  if (semanticEqual(frozen(object.spec), frozen(old.spec))) return;
+    Object.fromEntries(
+      Object.entries(spec ?? {}).filter(([name, value]) => !STATEFULSET_MUTABLE.includes(name) && value !== ''),
+    );
+  if (strictEqual(frozen(object.spec), frozen(old.spec))) return;
   const names = STATEFULSET_MUTABLE.map((name) => `'${name}'`);
   errors.forbidden(
     'spec',
@@ -199,6 +192,7 @@ export function validateStatefulSetUpdate(
 
 export function validateRevision(errors: FieldErrors, revision: DeepReadonly<ControllerRevision>): void {
   if (revision.data === undefined || revision.data === null) errors.required('data', 'data is mandatory');
+  else if (!isRecord(revision.data)) errors.required('data', 'data must be a valid JSON object');
   errors.nonNegative('revision', revision.revision);
 }
 

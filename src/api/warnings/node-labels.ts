@@ -1,4 +1,5 @@
 /** Labels of nodes that have been renamed, and what selects by them. */
+import { labelValue } from '../names.js';
 import type { DeepReadonly } from '../object.js';
 import type { NodeSelectorTerm } from '../types/core-v1.js';
 
@@ -17,7 +18,13 @@ export const deprecatedNodeLabel = (key: string): string | undefined =>
   Object.hasOwn(DEPRECATED, key) ? DEPRECATED[key] : undefined;
 
 export const nodeTermWarnings = (term: DeepReadonly<NodeSelectorTerm> | undefined, path: string): string[] =>
-  (term?.matchExpressions ?? []).flatMap(({ key }, i) => {
+  (term?.matchExpressions ?? []).flatMap(({ key, values = [] }, i) => {
+    const at = `${path}.matchExpressions[${i}]`;
     const message = deprecatedNodeLabel(key);
-    return message === undefined ? [] : [`${path}.matchExpressions[${i}].key: ${key} is ${message}`];
+    return [
+      ...(message === undefined ? [] : [`${at}.key: ${key} is ${message}`]),
+      ...values.flatMap((value, j) =>
+        labelValue(value).map((why) => `${at}.values[${j}]: ${value} is invalid, ${why}`),
+      ),
+    ];
   });

@@ -12,6 +12,7 @@ import type {
   PodAffinityTerm,
   PodSpec,
 } from '../types/core-v1.js';
+import { addressListWarnings, addressWarnings } from './networking.js';
 import { deprecatedNodeLabel, nodeTermWarnings } from './node-labels.js';
 import { overlapWarnings } from './volume-paths.js';
 
@@ -26,7 +27,7 @@ const DEPRECATED_ANNOTATIONS: Readonly<Record<string, string>> = {
 
 const DEPRECATED_VOLUMES: Readonly<Record<string, string>> = {
   photonPersistentDisk: 'deprecated in v1.11, non-functional in v1.16+',
-  gitRepo: 'deprecated in v1.11',
+  gitRepo: 'deprecated in v1.11, and disabled by default in v1.33+',
   scaleIO: 'deprecated in v1.16, non-functional in v1.22+',
   flocker: 'deprecated in v1.22, non-functional in v1.25+',
   storageos: 'deprecated in v1.22, non-functional in v1.25+',
@@ -102,7 +103,8 @@ function containerWarnings(
     ...(securityContext?.seccompProfile
       ? []
       : deprecated(SECCOMP_CONTAINER + name, 'non-functional in v1.27+; use the "seccompProfile" field instead')),
-    ...(hasAppArmor || securityContext?.appArmorProfile
+    // In a pod the field has been filled in from the annotation.
+    ...(hasAppArmor || (securityContext?.appArmorProfile && metadataPath !== 'metadata')
       ? []
       : deprecated(APPARMOR_CONTAINER + name, 'deprecated since v1.30; use the "appArmorProfile" field instead')),
     ...['memory', 'ephemeral-storage'].flatMap((resource) => [
@@ -243,5 +245,7 @@ export function podWarnings(
       ? [`${at}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`]
       : []),
     ...affinityWarnings(spec, at),
+    ...addressListWarnings(spec.dnsConfig?.nameservers, `${at}.dnsConfig.nameservers`),
+    ...hostAliases.flatMap(({ ip }, i) => addressWarnings(ip, `${at}.hostAliases[${i}].ip`)),
   ];
 }

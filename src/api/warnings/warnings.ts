@@ -1,5 +1,5 @@
-/** What the server says about an object that it accepts: the `Warning:` headers that kubectl prints. Upstream's list of 1.32. */
-import ipaddr from 'ipaddr.js';
+/** What the server says about an object that it accepts: the `Warning:` headers that kubectl prints. Texts are upstream's. */
+import type { Features } from '../features/gates.js';
 import { dns1123Label } from '../names.js';
 import type { DeepReadonly, KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
@@ -17,15 +17,24 @@ import type {
 import type { Ingress } from '../types/networking-v1.js';
 import type { RuntimeClass } from '../types/node-v1.js';
 import type { StorageClass } from '../types/storage-v1.js';
+import {
+  addressListWarnings,
+  endpointSliceWarnings,
+  endpointsWarnings,
+  networkPolicyWarnings,
+  serviceWarnings,
+} from './networking.js';
 import { deprecatedNodeLabel } from './node-labels.js';
 import { claimSpecWarnings, podWarnings } from './pod.js';
+import { secretWarnings } from './secrets.js';
 
 /** `old` is undefined for a new object. */
-type Warner = (object: KubeObject, old: KubeObject | undefined) => readonly string[];
+type Warner = (object: KubeObject, old: KubeObject | undefined, features: Features) => readonly string[];
 
 /** Narrowing is safe: the table's key is the kind that was decoded. */
-const of = <T>(warn: (object: DeepReadonly<T>, old: DeepReadonly<T> | undefined) => readonly string[]): Warner =>
-  warn as unknown as Warner;
+const of = <T>(
+  warn: (object: DeepReadonly<T>, old: DeepReadonly<T> | undefined, features: Features) => readonly string[],
+): Warner => warn as unknown as Warner;
 
 type Templated = DaemonSet | Deployment | Job | ReplicaSet | ReplicationController | StatefulSet;
 
@@ -64,49 +73,15 @@ function statefulSet(set: DeepReadonly<StatefulSet>, old: DeepReadonly<StatefulS
 }
 
 function cronJob(object: DeepReadonly<CronJob>, old: DeepReadonly<CronJob> | undefined): string[] {
-  const { schedule = '', jobTemplate } = object.spec ?? {};
+  const { schedule, jobTemplate } = object.spec ?? {};
   const template = isUnchanged(object as KubeObject, old as KubeObject | undefined) ? {} : jobTemplate?.spec?.template;
   return [
     ...(old ? [] : nameWarnings(object as KubeObject, POD_NAMES)),
     ...podWarnings(template ?? {}, 'spec.jobTemplate.spec.template'),
-    ...(schedule.includes('TZ')
+    ...(schedule?.includes('TZ')
       ? [
           `CRON_TZ or TZ used in "${schedule}" is not officially supported, see https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details`,
         ]
-      : []),
-  ];
-}
-
-/** Addresses that mean the same and are spelled otherwise make controllers write for ever. */
-function addressWarnings(text: string, path: string): string[] {
-  const [address = '', bits] = text.split('/');
-  if (!ipaddr.IPv6.isValid(address)) return [];
-  const canonical = `${ipaddr.IPv6.parse(address).toRFC5952String()}${bits === undefined ? '' : `/${bits}`}`;
-  if (canonical === text) return [];
-  const what = bits === undefined ? 'address' : 'prefix';
-  const consequence = 'which may cause controller apply-loops';
-  return [`${path}: IPv6 ${what} "${text}" is not in RFC 5952 canonical format ("${canonical}"), ${consequence}`];
-}
-
-const OLD_HINTS = 'service.kubernetes.io/topology-aware-hints';
-
-function service({ metadata, spec }: DeepReadonly<Service>): string[] {
-  const { type, externalName = '', externalIPs = [], clusterIPs = [], loadBalancerIP = '' } = spec ?? {};
-  const each = (list: readonly string[], path: string) =>
-    list.flatMap((text, i) => addressWarnings(text, `${path}[${i}]`));
-  return [
-    ...(metadata?.annotations?.[OLD_HINTS] === undefined
-      ? []
-      : [`annotation ${OLD_HINTS} is deprecated, please use service.kubernetes.io/topology-mode instead`]),
-    ...each(clusterIPs, 'spec.clusterIPs'),
-    ...each(externalIPs, 'spec.externalIPs'),
-    ...addressWarnings(loadBalancerIP, 'spec.loadBalancerIP'),
-    ...each(spec?.loadBalancerSourceRanges ?? [], 'spec.loadBalancerSourceRanges'),
-    ...(type === 'ExternalName' && externalIPs.length > 0
-      ? ['spec.externalIPs is ignored when spec.type is "ExternalName"']
-      : []),
-    ...(type !== 'ExternalName' && externalName !== ''
-      ? ['spec.externalName is ignored when spec.type is not "ExternalName"']
       : []),
   ];
 }
@@ -159,6 +134,7 @@ const storageClass = ({ allowedTopologies = [] }: DeepReadonly<StorageClass>): s
   );
 
 const node = ({ spec }: DeepReadonly<Node>): string[] => [
+  ...addressListWarnings(spec?.podCIDRs, 'spec.podCIDRs'),
   ...(spec?.configSource ? ['spec.configSource: the feature is no longer supported'] : []),
   ...(spec?.externalID ? ['spec.externalID: this field is deprecated, and is unused by Kubernetes'] : []),
 ];
@@ -170,7 +146,9 @@ const WARNERS: Readonly<Record<string, Warner>> = {
   ),
   '/PodTemplate': of<PodTemplate>(({ template = {} }) => podWarnings(template, 'template')),
   '/ReplicationController': of<Templated>(named),
-  '/Service': of(service),
+  '/Service': of<Service>((service, _old, features) => serviceWarnings(service, features)),
+  '/Endpoints': of(endpointsWarnings),
+  '/Secret': of(secretWarnings),
   '/PersistentVolume': of(volume),
   '/PersistentVolumeClaim': of<PersistentVolumeClaim>((claim) => [
     ...classWarnings(claim),
@@ -183,14 +161,24 @@ const WARNERS: Readonly<Record<string, Warner>> = {
   'apps/StatefulSet': of(statefulSet),
   'batch/Job': of<Templated>(named),
   'batch/CronJob': of(cronJob),
+  'discovery.k8s.io/EndpointSlice': of(endpointSliceWarnings),
+  'networking.k8s.io/NetworkPolicy': of(networkPolicyWarnings),
   'networking.k8s.io/Ingress': of(ingress),
   'node.k8s.io/RuntimeClass': of(runtimeClass),
   'storage.k8s.io/StorageClass': of(storageClass),
 };
 
+/** Built-in kinds refuse such finalizers. */
+function finalizerWarnings({ metadata }: KubeObject, old: KubeObject | undefined): string[] {
+  const known = new Set(['orphan', 'foregroundDeletion', ...(old?.metadata.finalizers ?? [])]);
+  const advice = 'prefer a domain-qualified finalizer name to avoid accidental conflicts with other finalizer writers';
+  return (metadata.finalizers ?? [])
+    .filter((name) => !name.includes('/') && !known.has(name))
+    .map((name) => `metadata.finalizers: ${JSON.stringify(name)}: ${advice}`);
+}
+
 /** Warnings about an object as it will be stored. None about a status. */
-export const warningsFor = (
-  { group, kind }: Pick<ResourceInfo, 'group' | 'kind'>,
-  object: KubeObject,
-  old?: KubeObject,
-): readonly string[] => WARNERS[`${group}/${kind}`]?.(object, old) ?? [];
+export function warningsFor(info: ResourceInfo, object: KubeObject, old?: KubeObject): readonly string[] {
+  if (info.custom) return finalizerWarnings(object, old);
+  return WARNERS[`${info.group}/${info.kind}`]?.(object, old, info.features) ?? [];
+}

@@ -109,7 +109,9 @@ export function podIps({ pod, observed, hostIps }: Pick<StatusInput, 'pod' | 'ob
   const sandbox = newestSandbox(observed);
   if (sandbox?.state === 'ready') {
     const ips = pod.spec?.hostNetwork ? hostIps : sandbox.ips;
-    if (ips.length > 0) return [...ips];
+    // The API takes one address of each family, and a runtime may report more.
+    const isFirst = (ip: string) => ips.find((other) => other.includes(':') === ip.includes(':')) === ip;
+    if (ips.length > 0) return [...new Set(ips.filter(isFirst))];
   }
   return (pod.status?.podIPs ?? []).flatMap(({ ip }) => (ip === undefined ? [] : [ip]));
 }

@@ -30,6 +30,7 @@ export function podField(pod: Pod, fieldPath: string, facts: DownwardFacts): str
       return keyValues(metadata.labels);
     case 'metadata.annotations':
       return keyValues(metadata.annotations);
+    case 'spec.host':
     case 'spec.nodeName':
       return spec?.nodeName ?? facts.nodeName;
     case 'spec.serviceAccountName':

@@ -122,8 +122,9 @@ export class ServiceAllocation implements AdmissionPlugin {
     if (!service.spec) return;
     if (!this.observed || !this.index.complete) this.index.rebuild(lookups.list('', 'services'));
     const id = `${object.metadata.namespace ?? ''}/${name}`;
-    this.allocateAddresses(service.spec, (oldObject as Service | undefined)?.spec, id, name, lookups);
-    this.allocatePorts(service.spec, id, name, lookups);
+    const old = (oldObject as Service | undefined)?.spec;
+    this.allocateAddresses(service.spec, old, id, name, lookups);
+    this.allocatePorts(service.spec, old, id, name, lookups);
   }
 
   committed({ operation }: AdmissionAttributes, stored: KubeObject): void {
@@ -155,7 +156,9 @@ export class ServiceAllocation implements AdmissionPlugin {
     name: string,
     lookups: AdmissionLookups,
   ): void {
-    if (!hasAddress(spec)) return;
+    // Addresses that contradict each other or the stored ones are validation's to refuse.
+    const [primary = spec.clusterIP] = spec.clusterIPs ?? [];
+    if (!hasAddress(spec) || primary !== spec.clusterIP || (old?.clusterIP && old.clusterIP !== primary)) return;
     const ranges = this.ranges(lookups);
     settleFamilies(spec, old, name, [...ranges.keys()]);
     if (isHeadless(spec)) {
@@ -200,12 +203,7 @@ export class ServiceAllocation implements AdmissionPlugin {
     const canonical = parseAddress(address);
     if (canonical === undefined) return;
     const refused = (why: string) =>
-      refuse(
-        name,
-        'spec.clusterIPs',
-        `[]string{${asked.map((ip) => JSON.stringify(ip)).join(', ')}}`,
-        `failed to allocate IP ${address}: ${why}`,
-      );
+      refuse(name, 'spec.clusterIPs', JSON.stringify(asked), `failed to allocate IP ${address}: ${why}`);
     const isIn = ({ offsetOf, end }: AddressRange) => {
       const offset = offsetOf(address);
       return offset !== undefined && offset > 0 && offset < end;
@@ -248,7 +246,13 @@ export class ServiceAllocation implements AdmissionPlugin {
     return undefined;
   }
 
-  private allocatePorts(spec: ServiceSpec, id: string, name: string, lookups: AdmissionLookups): void {
+  private allocatePorts(
+    spec: ServiceSpec,
+    old: ServiceSpec | undefined,
+    id: string,
+    name: string,
+    lookups: AdmissionLookups,
+  ): void {
     if (spec.type !== 'NodePort' && spec.type !== 'LoadBalancer') return;
     const isFree = (port: number) => this.holder(this.index.ports, String(port), 'ports', id, lookups) === undefined;
     // What is asked for first, so that it is not given to another port of the Service.
@@ -265,12 +269,12 @@ export class ServiceAllocation implements AdmissionPlugin {
         taken.add(port.nodePort);
       }
     }
-    if (!wantsHealthCheckPort(spec)) return;
+    if (!wantsHealthCheckPort(spec) || (old?.healthCheckNodePort && wantsHealthCheckPort(old))) return;
     if (!spec.healthCheckNodePort) {
       spec.healthCheckNodePort = this.freePort(name, (free) => !taken.has(free) && isFree(free));
       return;
     }
-    const problem = this.portProblem(spec.healthCheckNodePort, isFree);
+    const problem = this.portProblem(spec.healthCheckNodePort, (port) => !taken.has(port) && isFree(port));
     if (problem === undefined) return;
     throw internalError(`failed to allocate requested HealthCheck NodePort ${spec.healthCheckNodePort}: ${problem}`);
   }

@@ -361,16 +361,14 @@ describe('validation', () => {
   it('keeps selectors and templates together and selectors immutable', () => {
     const broken = { ...web, spec: { ...web.spec, selector: { matchLabels: { app: 'other' } } } };
     assert.deepEqual(create('apps', 'Deployment', broken).errors, [
-      'spec.template.metadata.labels: Invalid value: map[string]string{"app":"web"}: `selector` does not match template `labels`',
+      'spec.template.metadata.labels: Invalid value: {"app":"web"}: `selector` does not match template `labels`',
     ]);
     const { object } = create('apps', 'Deployment', web);
     const { errors } = change('apps', 'Deployment', object, (d) => {
       d.spec.selector.matchLabels.app = 'b';
       d.spec.template.metadata.labels.app = 'b';
     });
-    assert.deepEqual(errors, [
-      'spec.selector: Invalid value: v1.LabelSelector{MatchLabels:map[string]string{"app":"b"}, MatchExpressions:[]v1.LabelSelectorRequirement(nil)}: field is immutable',
-    ]);
+    assert.deepEqual(errors, ['spec.selector: Invalid value: {"matchLabels":{"app":"b"}}: field is immutable']);
   });
 
   it('holds configuration to its keys, size and immutability', () => {

@@ -12,6 +12,8 @@ export interface ResourcePath {
   readonly subresource: string;
   /** What follows the subresource, with its leading slash: the path a proxy forwards to. */
   readonly rest: string;
+  /** The path is of the deprecated form `/api/v1/watch/…`. */
+  readonly isWatch?: true;
 }
 
 const decodePart = (part: string) => {
@@ -34,6 +36,8 @@ export function parseResourcePath(path: string): ResourcePath | undefined {
   } else return undefined;
   const [version = '', ...tail] = rest;
   if (version === '' || tail.length === 0 || tail[0] === '') return undefined;
+  const watches = tail[0] === 'watch' && Boolean(tail[1]);
+  if (watches) tail.shift();
   const trailing = tail.at(-1) === '' && tail.length <= 4;
   const at = (trailing ? tail.slice(0, -1) : tail).map(decodePart);
   let namespace = '';
@@ -53,6 +57,7 @@ export function parseResourcePath(path: string): ResourcePath | undefined {
     name,
     subresource,
     rest: proxied.length ? `/${proxied.join('/')}` : '',
+    ...(watches ? { isWatch: true } : {}),
   };
 }
 
@@ -63,6 +68,7 @@ const CONNECTED = new Set(['exec', 'attach', 'portforward', 'proxy']);
 
 /** The API verb of a request. Undefined for methods that the API does not know. */
 export function verbOf(method: string, path: ResourcePath, query: URLSearchParams): ApiVerb | undefined {
+  if (path.isWatch) return method === 'GET' && path.subresource === '' ? 'watch' : undefined;
   if (CONNECTED.has(path.subresource)) return 'connect';
   switch (method) {
     case 'GET':

@@ -3,6 +3,7 @@ import type { Clock } from '../../../base/clock.js';
 import {
   type ApiError,
   badRequest,
+  invalid,
   methodNotAllowed,
   notFound,
   notFoundPath,
@@ -117,8 +118,8 @@ function deletionOf(query: URLSearchParams): DeleteParameters {
 const numberOf = (query: URLSearchParams, name: string): number => {
   const text = query.get(name);
   if (text === null || text === '') return 0;
-  if (!/^\d+$/.test(text)) throw badRequest(`strconv.ParseInt: parsing "${text}": invalid syntax`);
-  return Number(text);
+  if (!/^-?\d+$/.test(text)) throw badRequest(`strconv.ParseInt: parsing "${text}": invalid syntax`);
+  return Math.max(0, Number(text));
 };
 
 /** Custom resources' handler names the object, as upstream's does. */
@@ -199,10 +200,16 @@ export class ResourceHandler {
     if (!info.verbs.includes('list')) throw methodNotAllowed();
     const shown = representationFor(call);
     if (query.get('sendInitialEvents') !== null) {
-      throw badRequest(
-        'ListOptions.meta.k8s.io "" is invalid: sendInitialEvents: Forbidden: sendInitialEvents is forbidden for list',
-      );
+      throw invalid({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', [
+        {
+          type: 'FieldValueForbidden',
+          field: 'sendInitialEvents',
+          message: 'Forbidden: sendInitialEvents is forbidden for list',
+        },
+      ]);
     }
+    // Only a watch has a use for it, but it must be a number.
+    numberOf(query, 'timeoutSeconds');
     const shape = [info.group, info.resource, path.namespace, query.get('labelSelector'), query.get('fieldSelector')];
     const result = await this.deps.reads.list(info, {
       selection: this.selectionOf(call),
@@ -273,7 +280,8 @@ export class ResourceHandler {
       ...this.creationRefusal(call, patch),
     };
     const reply = verb === 'deletecollection' ? await this.deletePieces(submitted) : await this.submit(submitted);
-    const { warnings } = reply;
+    // These replace the header that is set already.
+    const warnings = [...new Set([deprecationOf(info) ?? [], reply.warnings].flat())];
     if (reply.annotations) addAuditAnnotations(response, reply.annotations);
     const failure = reply.body as { kind?: string; details?: { retryAfterSeconds?: number } };
     if (reply.code >= 400) {

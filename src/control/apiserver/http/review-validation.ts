@@ -12,6 +12,7 @@ import { FieldErrors } from '../../../api/validation/field-errors.js';
 
 type Spec = Partial<SubjectAccessReviewSpec>;
 
+/** Others are ignored, so that a newer client can ask an older server. */
 const OPERATORS = ['In', 'NotIn', 'Exists', 'DoesNotExist'];
 
 function validateSelector(
@@ -24,11 +25,13 @@ function validateSelector(
   if (rawSelector !== '' && requirements.length > 0) {
     errors.invalid(`${field}.rawSelector`, rawSelector, 'may not specified at the same time as requirements');
   }
+  if (rawSelector === '' && requirements.length === 0) {
+    errors.required(`${field}.requirements`, `when ${field} is specified, requirements or rawSelector is required`);
+  }
   requirements.forEach(({ key, operator, values = [] }, index) => {
     const at = `${field}.requirements[${index}]`;
     if (!key) errors.required(`${at}.key`, 'must be specified');
-    if (!OPERATORS.includes(operator)) errors.notSupported(`${at}.operator`, operator, OPERATORS);
-    else if (operator.endsWith('In') === (values.length === 0)) {
+    if (OPERATORS.includes(operator) && operator.endsWith('In') === (values.length === 0)) {
       if (operator.endsWith('In'))
         errors.required(`${at}.values`, "must be specified when `operator` is 'In' or 'NotIn'");
       else errors.forbidden(`${at}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");

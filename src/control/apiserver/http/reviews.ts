@@ -41,7 +41,8 @@ function selectorOf({ fieldSelector }: ResourceAttributes): readonly SelectorReq
   if (!fieldSelector) return undefined;
   const { requirements = [], rawSelector } = fieldSelector;
   if (requirements.length === 0) return rawSelector ? requirementsOf(rawSelector) : undefined;
-  return requirements.map(({ key, operator, values = [] }) => ({
+  const known = requirements.filter(({ operator }) => ['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator));
+  return known.map(({ key, operator, values = [] }) => ({
     key,
     operator: operator as SelectorRequirement['operator'],
     values,

@@ -94,6 +94,8 @@ function requireKind(info: KindInfo, value: Record<string, unknown>): void {
       `${kind} in version "${version}" cannot be handled as a ${info.kind}: no kind "${kind}" is accepted here`,
     );
   }
+  // Older clients send this version of an Eviction, which has the same fields.
+  if (info.kind === 'Eviction' && apiVersion === 'policy/v1beta1') return;
   if (typeof apiVersion === 'string' && apiVersion !== '' && apiVersion !== expected) {
     throw badRequest(
       `the API version in the data (${apiVersion}) does not match the expected API version (${expected})`,

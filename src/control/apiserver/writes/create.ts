@@ -1,4 +1,5 @@
 /** POST of a new object. */
+import { dropRepeatedOwners } from '../../../api/strategy/owners.js';
 import { safeSuffix, uuid } from '../../../base/random.js';
 import { ApiError, alreadyExists, badRequest, forbidden, invalid } from '../../../api/errors.js';
 import type { Managers } from '../../../api/apply/managers.js';
@@ -11,6 +12,7 @@ import { generatedName, prepareForCreate } from '../../../api/strategy/strategy.
 import { validateCreate } from '../../../api/validation/validate.js';
 import { beforeValidation } from './before-validation.js';
 import { asIfStored, attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
+import { withoutInherited } from './inherited-errors.js';
 import { managersOfNew, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
 import { ensureSystemNamespace } from './system-namespaces.js';
@@ -51,7 +53,7 @@ function withoutName(error: unknown, name: string, prefix: string): unknown {
 export function storeNew(context: WriteContext, sent: KubeObject, managers?: Managers): KubeObject {
   const { info, request, transaction, deps } = context;
   if (request.creationRefused !== undefined) throw forbidden(info, request.name, request.creationRefused);
-  if (sent.metadata.resourceVersion) {
+  if (sent.metadata.resourceVersion && sent.metadata.resourceVersion !== '0') {
     throw badRequest('resourceVersion should not be set on objects to be created');
   }
   delete sent.metadata.resourceVersion;
@@ -60,6 +62,7 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   delete sent.metadata.deletionGracePeriodSeconds;
   context.warnings.push(...heldBackWarnings(info, sent));
   applyDefaults(info, sent);
+  context.warnings.push(...dropRepeatedOwners(sent));
   const owners = managers ?? managersOfNew(context, sent);
   const isNamed = Boolean(sent.metadata.name);
   const agreed = agreedObject(request, sent);
@@ -76,7 +79,7 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   const attributes = attributesOf(context, 'CREATE', name, object, undefined);
   ensureSystemNamespace(context);
   try {
-    const validate = () => validateCreate(info, object);
+    const validate = () => withoutInherited(context, object, validateCreate(info, object));
     beforeValidation(info, object, validate, () => deps.admission.admit(attributes, context.lookups));
     const errors = validate();
     if (errors.length > 0) throw invalid(info, name, errors);

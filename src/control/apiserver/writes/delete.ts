@@ -92,9 +92,9 @@ function checkParameters({ propagationPolicy, orphanDependents }: DeleteParamete
   if (!POLICIES.includes(propagationPolicy)) {
     throw invalid(of, '', [
       {
-        type: 'FieldValueInvalid',
+        type: 'FieldValueNotSupported',
         field: 'propagationPolicy',
-        message: `Invalid value: "${propagationPolicy}": DeletionPropagation need to be one of "Foreground", "Background", "Orphan" or nil`,
+        message: `Unsupported value: "${propagationPolicy}": supported values: "Foreground", "Background", "Orphan", "nil"`,
       },
     ]);
   }

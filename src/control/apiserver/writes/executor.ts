@@ -5,7 +5,6 @@
  */
 import { ApiError, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
 import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
-import { MASTERS_GROUP } from '../../../security/authn/user.js';
 import type { WriteExecutor, WriteReply, WriteTransaction } from '../../../store/object-store.js';
 import { answeredConversion } from '../customresources/remote-transaction.js';
 import { announceCustom, resolveKind, transactionFor } from '../customresources/resolution.js';
@@ -19,6 +18,7 @@ import { StagedAdmission } from './staged-admission.js';
 import type { WriteRequest } from './write-request.js';
 
 export type { ExecutorDeps } from './context.js';
+export { SYSTEM_USER } from './system-user.js';
 
 function run(context: WriteContext): Outcome {
   const { request, info } = context;
@@ -103,6 +103,3 @@ export function createWriteExecutor(deps: ExecutorDeps): WriteExecutor {
     }
   };
 }
-
-/** The user that components of this cluster act as when they have no certificate of their own at hand. */
-export const SYSTEM_USER = Object.freeze({ name: 'system:skein', groups: [MASTERS_GROUP, 'system:authenticated'] });

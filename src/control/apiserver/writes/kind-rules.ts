@@ -7,6 +7,7 @@ const CREATABLE_ON_UPDATE = new Set([
   'events',
   'events.events.k8s.io',
   'limitranges',
+  'services',
   'leases.coordination.k8s.io',
   'clusterroles.rbac.authorization.k8s.io',
   'clusterrolebindings.rbac.authorization.k8s.io',

@@ -1,4 +1,6 @@
 /** PUT and PATCH, of objects and of their `status`, `scale`, `finalize` and other object-shaped subresources. */
+import { apiVersionOf } from '../../../api/resource.js';
+import { dropRepeatedOwners } from '../../../api/strategy/owners.js';
 import { beforeValidation } from './before-validation.js';
 import { stringifyJson } from '../../../base/json.js';
 import { sameJson } from '../../../base/same-json.js';
@@ -36,6 +38,7 @@ import { applyToScale } from './apply-scale.js';
 import { asIfStored, attributesOf, checkPlace, decodeBody, keyOf, type Outcome, type WriteContext } from './context.js';
 import { storeNew } from './create.js';
 import { finishDeletion, isRemovable } from './delete.js';
+import { withoutInherited } from './inherited-errors.js';
 import { creatableOnUpdate, requiresRevision } from './kind-rules.js';
 import { managersAfter, managersOf, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
@@ -82,7 +85,7 @@ function checkPreconditions({ info, request }: WriteContext, next: KubeObject, p
       {
         type: 'FieldValueInvalid',
         field: 'metadata.resourceVersion',
-        message: 'Invalid value: 0x0: must be specified for an update',
+        message: 'Invalid value: 0: must be specified for an update',
       },
     ]);
   }
@@ -119,6 +122,7 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   const through = request.subresource === 'scale' ? '' : request.subresource;
   if (request.subresource === '') context.warnings.push(...heldBackWarnings(info, next, present));
   if (request.subresource !== 'scale') applyDefaults(info, next);
+  context.warnings.push(...dropRepeatedOwners(next));
   const agreed = agreedObject(request, next);
   // Components never saw the zero values that clients and webhooks are shown.
   if (!info.custom && !request.unowned) alignZeroValues(info.schema, next, present);
@@ -134,7 +138,8 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   }
   setManagers(prepared, managers);
   const attributes = attributesOf(context, 'UPDATE', request.name, prepared, present);
-  const validate = () => validateUpdate(info, prepared, before, request.subresource);
+  const validate = () =>
+    withoutInherited(context, prepared, validateUpdate(info, prepared, before, request.subresource));
   beforeValidation(info, prepared, validate, () => deps.admission.admit(attributes, context.lookups));
   const errors = validate();
   if (errors.length > 0) throw invalid(info, request.name, errors);
@@ -251,6 +256,9 @@ function decodePatched(context: WriteContext, kind: KindInfo, result: object, pa
     const message = `Invalid value: ${JSON.stringify(shown)}: ${why}`;
     return invalid({ group: '', kind: '' }, '', [{ type: 'FieldValueInvalid', field: 'patch', message }]);
   };
+  const { apiVersion, kind: sentKind } = result as Partial<KubeObject>;
+  if (sentKind && sentKind !== kind.kind) throw refuse(`${sentKind} cannot be handled as a ${kind.kind}`);
+  if (apiVersion && apiVersion !== apiVersionOf(kind)) throw refuse(`the API version must be ${apiVersionOf(kind)}`);
   const strict = request.fieldValidation === 'Strict';
   let decoded: Decoded;
   try {
@@ -276,6 +284,9 @@ export function patchObject(context: WriteContext): Outcome {
   const result = patched(context, kind, view, patch);
   if (typeof result !== 'object' || result === null) throw badRequest('the patch does not yield an object');
   const object = decodePatched(context, kind, result, patch);
+  if (!object.metadata.name) {
+    throw badRequest(`the name of the object (${request.name} based on URL) was undeterminable: name must be provided`);
+  }
   checkPlace(context, object);
   // A patch that does not speak of the version is applied to whatever is present.
   return replaceThroughView(context, object, present);

@@ -1,4 +1,4 @@
-/** The ClusterRoles that every cluster has (Kubernetes 1.32's "Default roles and role bindings"), but for controllers'. */
+/** The ClusterRoles that every cluster has (Kubernetes' "Default roles and role bindings"), but for controllers'. */
 import type { ClusterRole } from '../../../api/types/rbac-v1.js';
 import { EVENTS, paths, READ, rule, RBAC_GROUP, WRITE, type Rules } from './rule.js';
 
@@ -8,11 +8,12 @@ const REVIEWS: Rules = [
   rule('create', 'authorization.k8s.io', 'subjectaccessreviews'),
 ];
 const CSR = 'certificates.k8s.io';
+const DEVICES = 'resource.k8s.io';
 const NETWORK = 'networking.k8s.io';
 
-const leaderElection = (name: string): Rules => [
+const leaderElection = (name: string, verbs: string): Rules => [
   rule('create', 'coordination.k8s.io', 'leases'),
-  rule('get update', 'coordination.k8s.io', 'leases', name),
+  rule(verbs, 'coordination.k8s.io', 'leases', name),
 ];
 const approver = (signer: string): Rules => [rule('approve', CSR, 'signers', `kubernetes.io/${signer}`)];
 
@@ -45,6 +46,8 @@ const AGGREGATE_TO_EDIT: Rules = [
   rule(WRITE, 'policy', 'poddisruptionbudgets'),
   rule(WRITE, NETWORK, 'networkpolicies ingresses'),
   rule(`${READ} ${WRITE}`, 'coordination.k8s.io', 'leases'),
+  rule(WRITE, DEVICES, 'resourceclaims resourceclaimtemplates'),
+  rule(WRITE, 'events.k8s.io', 'events'),
 ];
 
 const AGGREGATE_TO_VIEW: Rules = [
@@ -78,6 +81,8 @@ const AGGREGATE_TO_VIEW: Rules = [
   ),
   rule(READ, 'policy', 'poddisruptionbudgets poddisruptionbudgets/status'),
   rule(READ, NETWORK, 'networkpolicies ingresses ingresses/status'),
+  rule(READ, DEVICES, 'resourceclaims resourceclaims/status resourceclaimtemplates'),
+  rule(READ, 'events.k8s.io', 'events'),
 ];
 
 const GATEWAY = 'gateway.networking.k8s.io';
@@ -97,7 +102,8 @@ const BUILT_IN_EDIT: Rules = [rule(WRITE, GATEWAY, `gateways ${ROUTES}`), rule(W
 
 const SCHEDULER: Rules = [
   EVENTS,
-  ...leaderElection('kube-scheduler'),
+  ...leaderElection('kube-scheduler', `${READ} update`),
+  rule(`${READ} ${WRITE}`, 'coordination.k8s.io', 'leasecandidates'),
   rule(READ, 'core', 'nodes'),
   rule(`${READ} delete`, 'core', 'pods'),
   rule('create', 'core', 'bindings pods/binding'),
@@ -112,11 +118,17 @@ const SCHEDULER: Rules = [
   rule(READ, 'core', 'namespaces'),
   rule(READ, 'storage.k8s.io', 'csidrivers'),
   rule(READ, 'storage.k8s.io', 'csistoragecapacities'),
+  rule(READ, 'storage.k8s.io', 'volumeattachments'),
+  rule(READ, DEVICES, 'deviceclasses devicetaintrules resourceslices'),
+  rule(`${READ} create delete patch update`, DEVICES, 'resourceclaims'),
+  rule(`${READ} patch update`, DEVICES, 'resourceclaims/status'),
+  rule('patch update', DEVICES, 'resourceclaims/binding'),
+  rule('update', 'core', 'pods/finalizers'),
 ];
 
 const CONTROLLER_MANAGER: Rules = [
   EVENTS,
-  ...leaderElection('kube-controller-manager'),
+  ...leaderElection('kube-controller-manager', 'get update'),
   rule('create', 'core', 'secrets serviceaccounts'),
   rule('delete', 'core', 'secrets'),
   rule('get', 'core', 'configmaps namespaces secrets serviceaccounts'),
@@ -130,7 +142,10 @@ const CONTROLLER_MANAGER: Rules = [
 const RULES: Readonly<Record<string, Rules>> = {
   'cluster-admin': [rule('*', '*', '*'), paths('*', '*')],
   'system:discovery': [paths('get', `${HEALTH} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`)],
-  'system:monitoring': [paths('get', `/metrics /metrics/slis ${HEALTH} /livez/* /readyz/* /healthz/*`)],
+  'system:monitoring': [
+    paths('get', `/metrics /metrics/slis ${HEALTH} /livez/* /readyz/* /healthz/*`),
+    rule('get', 'core', 'nodes/metrics'),
+  ],
   'system:basic-user': [
     rule('create', 'authorization.k8s.io', 'selfsubjectaccessreviews selfsubjectrulesreviews'),
     rule('create', 'authentication.k8s.io', 'selfsubjectreviews'),
@@ -144,7 +159,7 @@ const RULES: Readonly<Record<string, Rules>> = {
     rule(`create ${READ}`, 'core', 'nodes'),
     rule('patch update', 'core', 'nodes/status'),
     rule('patch update', 'core', 'nodes'),
-    rule('create patch update', 'core', 'events'),
+    rule('create patch update', 'core events.k8s.io', 'events'),
     rule(READ, 'core', 'pods'),
     rule('create delete', 'core', 'pods'),
     rule('patch update', 'core', 'pods/status'),
@@ -160,12 +175,15 @@ const RULES: Readonly<Record<string, Rules>> = {
     rule(READ, 'storage.k8s.io', 'csidrivers'),
     rule('create delete get patch update', 'storage.k8s.io', 'csinodes'),
     rule(READ, 'node.k8s.io', 'runtimeclasses'),
+    rule('get', DEVICES, 'resourceclaims'),
+    rule('deletecollection', DEVICES, 'resourceslices'),
+    rule('get', 'core', 'serviceaccounts'),
   ],
   'system:node-problem-detector': [rule('get', 'core', 'nodes'), rule('patch', 'core', 'nodes/status'), EVENTS],
   'system:kubelet-api-admin': [
     rule(READ, 'core', 'nodes'),
     rule('proxy', 'core', 'nodes'),
-    rule('*', 'core', 'nodes/log nodes/metrics nodes/proxy nodes/stats'),
+    rule('*', 'core', 'nodes/configz nodes/healthz nodes/log nodes/metrics nodes/pods nodes/proxy nodes/stats'),
   ],
   'system:node-bootstrapper': [rule(`create ${READ}`, CSR, 'certificatesigningrequests')],
   'system:auth-delegator': REVIEWS,
@@ -204,6 +222,7 @@ const RULES: Readonly<Record<string, Rules>> = {
     rule('list watch', 'core', 'endpoints services'),
     rule(READ, 'core', 'nodes'),
     EVENTS,
+    rule('list watch', NETWORK, 'servicecidrs'),
     rule('list watch', 'discovery.k8s.io', 'endpointslices'),
   ],
   'system:kube-scheduler': SCHEDULER,

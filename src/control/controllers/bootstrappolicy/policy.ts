@@ -47,13 +47,14 @@ const CONFIG_READER = 'extension-apiserver-authentication-reader';
 const leaderLocking = (component: string): readonly PolicyRule[] => [
   rule('watch', 'core', 'configmaps'),
   rule('get update', 'core', 'configmaps', component),
+  rule(`create ${READ} update`, 'coordination.k8s.io', 'leases leasecandidates'),
 ];
 
 const NAMESPACED_RULES: Readonly<Record<string, Readonly<Record<string, readonly PolicyRule[]>>>> = {
   'kube-system': {
     [CONFIG_READER]: [rule(READ, 'core', 'configmaps', 'extension-apiserver-authentication')],
     'system:controller:bootstrap-signer': [rule(READ, 'core', 'secrets')],
-    'system:controller:cloud-provider': [rule(`create ${READ} update`, 'core', 'configmaps')],
+    'system:controller:cloud-provider': [rule(`create ${READ}`, 'core', 'configmaps')],
     'system:controller:token-cleaner': [rule(`${READ} delete`, 'core', 'secrets'), EVENTS],
     'system::leader-locking-kube-controller-manager': leaderLocking('kube-controller-manager'),
     'system::leader-locking-kube-scheduler': leaderLocking('kube-scheduler'),
@@ -89,7 +90,10 @@ const NAMESPACED_BINDINGS: readonly NamespacedBinding[] = [
     role: CONFIG_READER,
     subjects: [user('system:kube-controller-manager'), user('system:kube-scheduler')],
   },
-  same('kube-system', 'system::leader-locking-kube-controller-manager', both('kube-controller-manager')),
+  same('kube-system', 'system::leader-locking-kube-controller-manager', [
+    ...both('kube-controller-manager'),
+    account('leader-election-controller'),
+  ]),
   same('kube-system', 'system::leader-locking-kube-scheduler', both('kube-scheduler')),
   same('kube-system', 'system:controller:bootstrap-signer', [account('bootstrap-signer')]),
   same('kube-system', 'system:controller:cloud-provider', [account('cloud-provider')]),

@@ -14,7 +14,7 @@ export const NODE_RULES: readonly PolicyRule[] = [
   { verbs: ['create', ...READ], apiGroups: [''], resources: ['nodes'] },
   { verbs: ['patch', 'update'], apiGroups: [''], resources: ['nodes/status'] },
   { verbs: ['patch', 'update'], apiGroups: [''], resources: ['nodes'] },
-  { verbs: ['create', 'patch', 'update'], apiGroups: [''], resources: ['events'] },
+  { verbs: ['create', 'patch', 'update'], apiGroups: ['', 'events.k8s.io'], resources: ['events'] },
   { verbs: READ, apiGroups: [''], resources: ['pods'] },
   { verbs: ['create', 'delete'], apiGroups: [''], resources: ['pods'] },
   { verbs: ['patch', 'update'], apiGroups: [''], resources: ['pods/status'] },

@@ -99,7 +99,7 @@ describe('validation of CustomResourceDefinitions', () => {
     [
       'a default with unknown fields',
       inSpec({ type: 'object', default: { x: 1 } }),
-      `${AT}.properties[spec].default: Invalid value: map[string]interface {}{"x":1}: must not have unknown fields`,
+      `${AT}.properties[spec].default: Invalid value: {"x":1}: must not have unknown fields`,
     ],
     [
       'a rule that does not compile',
@@ -126,7 +126,7 @@ describe('validation of CustomResourceDefinitions', () => {
       `${AT}.properties[spec].pattern: Invalid value: "(": must be a valid regular expression, but isn't: `,
     ],
   ];
-  it('judges schemas as Kubernetes 1.32 does, with its texts', () => {
+  it('judges schemas as Kubernetes does, with its texts', () => {
     const verdicts = readFileSync(new URL('./schema-verdicts.jsonl', import.meta.url), 'utf8')
       .trim()
       .split('\n');

@@ -162,7 +162,7 @@ describe('values of custom resources', () => {
       }),
     );
     assert.deepEqual(texts(validateUniqueLists({ m: [{ k: 'a' }, { k: 'a' }] }, map)), [
-      'm[1]: Duplicate value: map[string]interface {}{"k":"a"}',
+      'm[1]: Duplicate value: {"k":"a"}',
     ]);
   });
 

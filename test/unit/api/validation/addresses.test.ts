@@ -43,7 +43,7 @@ const IP_FIELDS: Readonly<Record<string, (ip: string) => { fields: string[] }>> 
   'status.podIP': (podIP) => pod({}, { status: { podIP } }),
   'status.hostIP': (hostIP) => pod({}, { status: { hostIP } }),
   'status.podIPs[0]': (ip) => pod({}, { status: { podIPs: [{ ip }] } }),
-  'status.hostIPs[0]': (ip) => pod({}, { status: { hostIPs: [{ ip }] } }),
+  'status.hostIPs[0]': (ip) => pod({}, { status: { hostIP: ip, hostIPs: [{ ip }] } }),
   'status.addresses[0].address': (address) =>
     made('/v1/nodes', { status: { addresses: [{ type: 'InternalIP', address }] } }),
 };
@@ -71,7 +71,7 @@ const BAD_CIDRS = ['192.0.2.0/33', '192.0.02.0/24', '192.0.2.0/024', '192.0.2.0'
 describe('validation of addresses', () => {
   for (const [fields, good, bad] of [
     [IP_FIELDS, '10.96.7.30', BAD_IPS],
-    [CIDR_FIELDS, '192.0.2.7/24', BAD_CIDRS],
+    [CIDR_FIELDS, '192.0.2.0/24', [...BAD_CIDRS, '192.0.2.7/24']],
   ] as const) {
     for (const [field, make] of Object.entries(fields)) {
       it(`refuses malformed and ambiguous values in ${field}`, () => {

@@ -43,7 +43,6 @@ const INVALID: readonly Case[] = [
     '/v1/persistentvolumes',
     (o) => (o.spec.nfs = { server: 's', path: 'p' }),
     'spec.nfs: Forbidden: may not specify more than 1 volume type',
-    'spec.nfs.path: Invalid value: "p": must be an absolute path',
   ],
   [
     '/v1/persistentvolumes',
@@ -86,7 +85,7 @@ const INVALID: readonly Case[] = [
   [
     'networking.k8s.io/v1/ingresses',
     (o) => (o.spec = {}),
-    'spec: Invalid value: []networking.IngressRule(nil): either `defaultBackend` or `rules` must be specified',
+    'spec: Invalid value: null: either `defaultBackend` or `rules` must be specified',
   ],
   [
     'networking.k8s.io/v1/ingresses',
@@ -137,7 +136,7 @@ const INVALID: readonly Case[] = [
   [
     'node.k8s.io/v1/runtimeclasses',
     (o) => (o.overhead = { podFixed: { cpu: '-1' } }),
-    'overhead.podFixed[cpu]: Invalid value: "-1": must be greater than or equal to 0',
+    'overhead.limits[cpu]: Invalid value: "-1": must be greater than or equal to 0',
   ],
   [
     'coordination.k8s.io/v1/leases',
@@ -154,7 +153,7 @@ const INVALID: readonly Case[] = [
   [
     '/v1/resourcequotas',
     (o) => Object.assign(o.spec, { hard: { foo: '1', pods: '-1' } }),
-    'spec.hard[foo]: Invalid value: "foo": must be a standard resource for quotas',
+    'spec.hard[foo]: Invalid value: "foo": must be a standard resource for quota',
     'spec.hard[pods]: Invalid value: "-1": must be greater than or equal to 0',
   ],
   [
@@ -233,10 +232,8 @@ const INVALID: readonly Case[] = [
   [
     '/v1/pods',
     (o) => (o.spec.volumes = [{ name: 'v', nfs: { server: 's', path: 'p' }, iscsi: {} }]),
-    'spec.volumes[0].iscsi: Forbidden: may not specify more than 1 volume type',
-    'spec.volumes[0].iscsi.targetPortal: Required value',
-    'spec.volumes[0].iscsi.iqn: Required value',
     'spec.volumes[0].nfs.path: Invalid value: "p": must be an absolute path',
+    'spec.volumes[0].iscsi: Forbidden: may not specify more than 1 volume type',
   ],
   [
     '/v1/pods',
@@ -295,7 +292,7 @@ const UNCHANGEABLE: readonly Case[] = [
   [
     'rbac.authorization.k8s.io/v1/rolebindings',
     (o) => (o.roleRef.name = 'other'),
-    'roleRef: Invalid value: rbac.RoleRef{APIGroup:"rbac.authorization.k8s.io", Kind:"Role", Name:"other"}: cannot change roleRef',
+    'roleRef: Invalid value: {"APIGroup":"rbac.authorization.k8s.io","Kind":"Role","Name":"other"}: cannot change roleRef',
   ],
   [
     'networking.k8s.io/v1/ingressclasses',
@@ -378,7 +375,7 @@ describe('validation of every kind', () => {
     };
     assert.deepEqual(texts(validateUpdate(info, changed({ x: '1', y: '2' }), old, '')), []);
     assert.deepEqual(texts(validateUpdate(info, changed({ y: '2' }), old, '')), [
-      'spec.nodeSelector: Invalid value: {"y":"2"}: only additions are allowed to spec.nodeSelector (no mutations or deletions)',
+      'spec.nodeSelector: Invalid value: {"y":"2"}: only additions to spec.nodeSelector are allowed (no mutations or deletions)',
     ]);
   });
 });

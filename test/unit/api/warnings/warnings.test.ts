@@ -1,11 +1,14 @@
-/** Texts and cases are those of Kubernetes 1.32. */
+/** Texts and cases are those of Kubernetes. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../../../src/api/object.js';
+import { KindRegistry } from '../../../../src/api/schema/registry.js';
 import { warningsFor } from '../../../../src/api/warnings/warnings.js';
 
+const registry = KindRegistry.load();
+const RESOURCES: Readonly<Record<string, string>> = { Ingress: 'ingresses' };
 const warnings = (group: string, kind: string, body: object, old?: object) =>
   warningsFor(
-    { group, kind },
+    registry.find(group, 'v1', RESOURCES[kind] ?? `${kind.toLowerCase()}s`) ?? assert.fail(kind),
     { metadata: { name: 'a' }, ...body } as KubeObject,
     old && ({ metadata: { name: 'a' }, ...old } as KubeObject),
   );
@@ -118,8 +121,9 @@ describe('warnings', () => {
     assert.deepEqual(
       warnings('', 'Service', { spec: { type: 'ClusterIP', externalName: 'a.b', externalIPs: ['2001:DB8::1'] } }),
       [
-        'spec.externalIPs[0]: IPv6 address "2001:DB8::1" is not in RFC 5952 canonical format ("2001:db8::1"), which may cause controller apply-loops',
+        'spec.externalIPs[0]: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format ("2001:db8::1")',
         'spec.externalName is ignored when spec.type is not "ExternalName"',
+        'spec.externalIPs is deprecated and may no longer be implemented in some clusters',
       ],
     );
     assert.deepEqual(

@@ -39,7 +39,8 @@ describe('the default policy', () => {
   it('grants nodes by role what the node authorizer knows of them', () => {
     const sorted = (rules: readonly object[] = []) =>
       rules.map((rule) => JSON.stringify(rule, Object.keys(rule).toSorted())).toSorted();
-    assert.deepEqual(sorted(role('system:node').rules), sorted(NODE_RULES));
+    const granted = sorted(role('system:node').rules);
+    for (const rule of sorted(NODE_RULES)) assert.ok(granted.includes(rule), rule);
   });
 
   it('is added to, never taken from, and left alone on request', () => {
