@@ -176,13 +176,13 @@ export function itemElement(type: KeyedListType | SetType, item: unknown): strin
   for (let i = 0; i < type.keys.length; i++) {
     const key = type.keys[i] as string;
     const value = item[key] ?? type.defaults[i];
-    if (value === undefined) {
-      throw new ItemError(
-        `associative list with keys has an element that omits key field ${JSON.stringify(key)} ` +
-          "(and doesn't have default value)",
-      );
-    }
-    element += type.prefixes[i] + stringifyJson(value);
+    // An item may leave out some of its keys, as the status of a device that is not shared has no `shareID`.
+    if (value === undefined) continue;
+    element += (element === '' && i > 0 ? `k:{${JSON.stringify(key)}:` : type.prefixes[i]) + stringifyJson(value);
   }
-  return `${element}}`;
+  if (element !== '') return `${element}}`;
+  throw new ItemError(
+    `associative list with keys has an element that omits key field ${JSON.stringify(type.keys[0])} ` +
+      "(and doesn't have default value)",
+  );
 }

@@ -142,7 +142,11 @@ describe('dynamic resource allocation', function () {
       });
       assert.equal((await pod('p')).spec?.nodeName, undefined);
       const conditions = [{ type, status: 'True', reason: 'Test', message: '', lastTransitionTime: rfc3339(0) }];
-      await patchStatus(RESOURCECLAIMS, 'own', { devices: [{ driver: DRIVER, pool: 'a', device: 'x', conditions }] });
+      // As drivers do, by server-side apply.
+      const status = { devices: [{ driver: DRIVER, pool: 'a', device: 'x', conditions }] };
+      const applied = { apiVersion: 'resource.k8s.io/v1', kind: 'ResourceClaim', metadata: { name: 'own' }, status };
+      const options = { subresource: 'status', fieldManager: 'driver' };
+      await cluster.client.patch(RESOURCECLAIMS, 'default', 'own', 'apply', applied, options);
     }
     assert.equal(await nodeOf('p'), 'a');
   });
