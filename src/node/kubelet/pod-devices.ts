@@ -38,6 +38,12 @@ export interface PodDevices {
   counts(): DeviceCounts;
 }
 
+/** The names of a pod's ResourceClaims, which the control plane writes into the status that is otherwise the kubelet's. */
+export const claimStatusesOf = ({ resourceClaimStatuses, extendedResourceClaimStatus }: PodStatus = {}): PodStatus => ({
+  ...(resourceClaimStatuses ? { resourceClaimStatuses } : {}),
+  ...(extendedResourceClaimStatus ? { extendedResourceClaimStatus } : {}),
+});
+
 /** On a sandbox: its containers run by the same handler, whatever becomes of the RuntimeClass. */
 export const HANDLER_NOTE = 'skein.dev/runtime-handler';
 

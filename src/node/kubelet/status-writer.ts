@@ -14,6 +14,7 @@ import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import { withAllocation } from './allocation.js';
+import { claimStatusesOf } from './pod-devices.js';
 import { identityOf, sameStatus } from './pod-model.js';
 import { PASSING_CONDITIONS } from './resource-status.js';
 import { overlayStatus } from './status.js';
@@ -55,7 +56,8 @@ export class StatusWriter {
   constructor(private readonly deps: StatusWriterDeps) {}
 
   /** Makes `status` the pod's, here at once and in the API soon. */
-  report(state: PodState, status: PodStatus): void {
+  report(state: PodState, own: PodStatus): void {
+    const status = { ...own, ...claimStatusesOf(state.known.status) };
     state.pod = { ...state.pod, status };
     state.reported = status;
     const job = this.jobs.get(state);

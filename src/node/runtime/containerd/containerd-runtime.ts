@@ -101,6 +101,7 @@ export class ContainerdRuntime implements Runtime {
   private readonly resolvConfs: ResolvConfFiles;
   private readonly listeners = new Set<(event: RuntimeEvent) => void>();
   private readonly namespace: string;
+  private readonly handlers: readonly string[];
   private host: Host | undefined;
   private abort: AbortController | undefined;
   private following: Promise<void> | undefined;
@@ -110,6 +111,7 @@ export class ContainerdRuntime implements Runtime {
     options: ContainerdRuntimeOptions,
   ) {
     const { address, stateDirectory, scope, program, handlers } = options;
+    this.handlers = Object.keys({ runc: '', ...handlers });
     this.namespace = options.namespace ?? NAMESPACE;
     const client = new ContainerdClient(deps.clock, address, this.namespace);
     this.client = client;
@@ -137,7 +139,16 @@ export class ContainerdRuntime implements Runtime {
 
   features(): RuntimeFeatures {
     const { userNamespaces = false, recursiveReadOnly = false } = this.host ?? {};
-    return { userNamespaces, recursiveReadOnly, imageVolumes: true, strictGroups: true, resize: true, podLimits: true };
+    const { handlers } = this;
+    return {
+      handlers,
+      userNamespaces,
+      recursiveReadOnly,
+      imageVolumes: true,
+      strictGroups: true,
+      resize: true,
+      podLimits: true,
+    };
   }
 
   async start(): Promise<void> {

@@ -163,6 +163,7 @@ export class DockerRuntime implements Runtime {
       recursiveReadOnly: recursiveReadOnly && (!this.isHere || hasKernel(5, 12)),
       imageVolumes: imageMounts || this.mountsLayers,
       strictGroups: true,
+      handlers: this.engineFeatures.runtimes ?? [],
       resize: true,
       podLimits: this.isHere,
     };

@@ -1,4 +1,5 @@
 /** What an engine can and how it is set up, as far as it changes what is asked of it. */
+import { dns1123Label } from '../../../api/names.js';
 import type { DockerEngine } from './engine.js';
 
 export interface EngineFeatures {
@@ -16,6 +17,8 @@ export interface EngineFeatures {
   readonly cgroupV2?: boolean;
   /** It passes annotations to the OCI runtime (since API 1.43). */
   readonly annotations?: boolean;
+  /** Names of its OCI runtimes. */
+  readonly runtimes?: readonly string[];
   /** It reads CDI files. */
   readonly cdi?: boolean;
   /** Where it keeps images and containers. */
@@ -36,6 +39,7 @@ interface Info {
   readonly CgroupDriver?: string;
   readonly CgroupVersion?: string;
   readonly DockerRootDir?: string;
+  readonly Runtimes?: Readonly<Record<string, unknown>> | null;
   readonly CDISpecDirs?: readonly string[] | null;
   readonly Driver?: string;
   readonly DriverStatus?: readonly (readonly string[])[] | null;
@@ -49,6 +53,7 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     CgroupVersion,
     DockerRootDir,
     CDISpecDirs,
+    Runtimes,
     Driver = '',
     DriverStatus,
     Containerd,
@@ -64,6 +69,7 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     bySystemd: CgroupDriver === 'systemd',
     cgroupV2: CgroupVersion === '2',
     annotations: (await engine.apiMinor()) >= 43,
+    runtimes: Object.keys(Runtimes ?? {}).filter((name) => dns1123Label(name).length === 0),
     cdi: (CDISpecDirs ?? []).length > 0,
     directory: DockerRootDir,
     ...(hasImageStore ? { imageStore: { snapshotter: Driver, address: Containerd?.Address } } : {}),

@@ -100,6 +100,18 @@ describe('kubelet', () => {
     assert.deepEqual(reasons(), ['Pulling', 'Pulled', 'Created', 'Started']);
   });
 
+  it("keeps the names of a pod's claims, in the API and for its devices", async () => {
+    const resourceClaimStatuses = [{ name: 'gpu', resourceClaimName: 'p-gpu' }];
+    client.seed<Pod>(PODS, {
+      metadata: { namespace: 'default', name: 'p', uid: 'p' },
+      spec: SPEC,
+      status: { resourceClaimStatuses },
+    });
+    await until(() => pod()?.status?.phase === 'Running');
+    assert.deepEqual(pod()?.status?.resourceClaimStatuses, resourceClaimStatuses);
+    assert.deepEqual(kubelet.list()[0]?.status?.resourceClaimStatuses, resourceClaimStatuses);
+  });
+
   it('runs a pod while many others wait for a registry or a postStart hook that never ends', async () => {
     const pull = runtime.pullImage.bind(runtime);
     runtime.pullImage = (image) => (image.startsWith('slow') ? new Promise(() => undefined) : pull(image));
