@@ -44,6 +44,21 @@ export const INTENDED: readonly Intended[] = [
     requests: /^scenario /,
     paths: /^\.status\.(conditions$|acceptedNames\.)/,
   },
+  {
+    why: 'In 1.36 a ResourceSlice has either devices or counters, and devices may consume counters of other slices.',
+    requests: /ResourceSlice\/.*(sharedCounters|consumesCounters)/,
+    skein: /^20|only one of `sharedCounters` or `devices`|consumesCounters/,
+  },
+  {
+    why: 'In 1.36 a change of the spec of a ResourceClaim or its template is refused without validating the new spec.',
+    requests: /^update ResourceClaim(Template)?\//,
+    skein: /is invalid: spec: Invalid value/,
+  },
+  {
+    why: 'In 1.36 a duplicate in a list of resource.k8s.io is reported at the item, not at its key.',
+    requests: /^\w+ Resource(Claim|ClaimTemplate|Slice)\//,
+    skein: /\]: Duplicate value/,
+  },
   { why: 'The obsolete selfLink is never stored.', requests: /selfLink/, paths: /selfLink$/ },
   {
     why: 'A limit applies to lists at resourceVersion 0 too.',

@@ -49,7 +49,8 @@ class Domains extends LiteralMap {
 function byDomain<T>(driver: string, values: Readonly<Record<string, T>> = {}, convert: (value: T) => Value): Domains {
   const domains = new Map<string, LiteralMap>();
   for (const [name, value] of Object.entries(values)) {
-    const [domain = '', id = ''] = qualify(driver, name).split('/');
+    const [domain = '', ...rest] = qualify(driver, name).split('/');
+    const id = rest.join('/');
     if (!domains.has(domain)) domains.set(domain, new LiteralMap());
     domains.get(domain)?.add(id, convert(value));
   }

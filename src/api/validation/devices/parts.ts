@@ -34,8 +34,8 @@ export function validateList<T>(
   });
 }
 
-export function validateDriverName(errors: FieldErrors, at: string, name: string | undefined): void {
-  if (!errors.present(at, name)) return;
+export function validateDriverName(errors: FieldErrors, at: string, name = ''): void {
+  if (name === '') errors.required(at);
   if (name.length > MAX_DRIVER_NAME) errors.tooLong(at, MAX_DRIVER_NAME);
   for (const detail of dns1123Subdomain(name.toLowerCase())) errors.invalid(at, name, detail);
 }
@@ -55,7 +55,9 @@ export function validateAttributeName(errors: FieldErrors, at: string, name: str
   };
   const [first = '', second, third] = name.split('/', 3);
   if (second === undefined) return identifier(first, 'name required');
-  if (third !== undefined) return errors.invalid(at, name, 'must not contain more than one slash');
+  // Kubernetes accepts any name with more slashes.
+  if (third !== undefined)
+    return name.length > MAX_DRIVER_NAME + 1 + MAX_ID ? errors.tooLong(at, MAX_DRIVER_NAME + 1 + MAX_ID) : undefined;
   if (errors.present(at, first, 'the domain must not be empty')) validateDriverName(errors, at, first);
   identifier(second, 'the name must not be empty');
 }

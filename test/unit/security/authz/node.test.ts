@@ -35,6 +35,24 @@ function setUp() {
 }
 
 describe('the node authorizer', () => {
+  it("lets a node get its pods' ResourceClaims and keep its own ResourceSlices", () => {
+    const { objects, pod, allows } = setUp();
+    pod('p', 'n1', { resourceClaims: [{ name: 'gpu', resourceClaimName: 'own' }] });
+    pod('q', 'n2', { resourceClaims: [{ name: 'gpu', resourceClaimName: 'foreign' }] });
+    objects.set('resourceslices own', { spec: { nodeName: 'n1' } });
+    objects.set('resourceslices foreign', { spec: { nodeName: 'n2' } });
+    const claims = { group: 'resource.k8s.io', resource: 'resourceclaims' };
+    const slices = { ...claims, resource: 'resourceslices', namespace: '' };
+    for (const name of ['own', 'foreign']) {
+      assert.equal(allows({ ...claims, name }), name === 'own');
+      assert.equal(allows({ ...slices, verb: 'delete', name }), name === 'own');
+    }
+    const fieldSelector = [{ key: 'spec.nodeName', operator: 'In' as const, values: ['n1'] }];
+    assert.equal(allows({ ...slices, verb: 'deletecollection', fieldSelector }), true);
+    assert.equal(allows({ ...slices, verb: 'deletecollection' }), false);
+    assert.equal(allows({ ...claims, verb: 'update', name: 'own' }), false);
+  });
+
   it('lets a node read what its pods name, as long as they are there', () => {
     const { pod, allows } = setUp();
     const spec = {
