@@ -52,7 +52,7 @@ export class Sites {
     await api.call('POST', PODS, pod);
     const { value } = await eventually(`the pod ${pod.metadata.name} runs`, timeoutMs, async () => {
       const live = await api.get(`${PODS}/${pod.metadata.name}`);
-      assert(live.status.containerStatuses?.[0]?.state.running, JSON.stringify(live.status.containerStatuses));
+      assert(live.status.containerStatuses?.[0]?.state.running, JSON.stringify(live.status));
       return live as Json;
     });
     return value;
