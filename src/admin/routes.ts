@@ -20,6 +20,7 @@ import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-end
 import { namespaceStart } from './namespace-start.js';
 import type { PeerForwarder } from './peer-forwarding.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
+import { registryRoutes, type RegistryHandlers } from './registry/routes.js';
 
 const ROOT = '/skein/v1/';
 const [KIB, GIB] = [2 ** 10, 2 ** 30];
@@ -67,6 +68,7 @@ export interface AdminDeps {
   removePeer(name: string, force: boolean): Promise<unknown>;
   /** Loads an image archive and returns the tags it brought. */
   importImage(archive: Readable): Promise<readonly string[]>;
+  readonly registry: () => Promise<RegistryHandlers>;
   readonly history: HistoryDeps;
   readonly conflicts: ConflictsDeps;
   readonly backup: BackupDeps;
@@ -82,7 +84,13 @@ export interface AdminDeps {
 
 export const createAdminApi = (deps: AdminDeps): PathExtension => ({
   root: ROOT,
-  routes: [...anonymousRoutes(deps), ...userRoutes(deps), ...clusterRoutes(deps), ...transferRoutes(deps)],
+  routes: [
+    ...anonymousRoutes(deps),
+    ...userRoutes(deps),
+    ...clusterRoutes(deps),
+    ...transferRoutes(deps),
+    ...registryRoutes(deps.registry, WHO_AM_I),
+  ],
   preflight: (request, response) => deps.dashboard.allowPeerOrigin(request, response),
 });
 

@@ -49,6 +49,7 @@ import { storeKeyFor } from '../security/identity/store-key.js';
 import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from './run-options.js';
+import { createRegistry } from './registry.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
@@ -187,6 +188,16 @@ async function assemble(
   const supervised = { ...base, supervisor: containment.supervisor };
   const nodeDeps = { ...supervised, client: api.client };
   const ipv6 = new ClusterIpv6Setting(apiDeps, { prefix: config.ipv6Prefix, clusterId: identity.clusterId });
+  const peerServers = () =>
+    mesh.membership
+      .members()
+      .filter(({ liveness, id, witness }) => liveness !== 'dead' && id !== mesh.transport.self.id && !witness)
+      .map(({ name, attributes }) => ({
+        name,
+        server: `${String(attributes['address'])}:${String(attributes['kubeletPort'])}`,
+      }));
+  const isCurrent = () => replica.view !== undefined;
+  const images = createRegistry(nodeDeps, { config, nodeName, sites, peerServers, isCurrent });
   const nodeSettings: NodeSettings = {
     config,
     nodeName,
@@ -199,15 +210,9 @@ async function assemble(
     certificates,
     peerMesh: mesh.peerMesh,
     sites,
-    peerServers: () =>
-      mesh.membership
-        .members()
-        .filter(({ liveness, id, witness }) => liveness !== 'dead' && id !== mesh.transport.self.id && !witness)
-        .map(({ name, attributes }) => ({
-          name,
-          server: `${String(attributes['address'])}:${String(attributes['kubeletPort'])}`,
-        })),
-    isCurrent: () => replica.view !== undefined,
+    peerServers,
+    isCurrent,
+    registry: images,
     access: api,
   };
   const node = new NodeNameClaim(
@@ -223,7 +228,7 @@ async function assemble(
     config.dataDir,
   );
   const server = api.createServer(
-    (archive) => node.importImage(archive),
+    { importImage: (archive) => node.importImage(archive), registry: images.handlers },
     () => containment.warnings(),
   );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
@@ -267,7 +272,7 @@ async function assemble(
     api.followers,
     server,
     ...containment.services,
-    ...(config.safeMode ? control : [ipv6, ...control, damage, node]),
+    ...(config.safeMode ? control : [ipv6, ...control, damage, images.service, node]),
   ];
   return { agent: new ServiceGroup('agent', services, base.log), replica };
 }

@@ -1,6 +1,5 @@
 /** The API of this peer: the Kubernetes API server, skein's own paths beside it, and the client of local components. */
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
-import type { Readable } from 'node:stream';
 import { rfc3339 } from '../base/clock.js';
 import { noMetrics, type Metrics } from '../base/metrics.js';
 import type { VersionRange } from '../base/version-range.js';
@@ -51,7 +50,7 @@ import { Joins } from './joins.js';
 import type { Mesh } from './mesh.js';
 import type { Sites } from './sites.js';
 import type { Store } from './store.js';
-import { createAdminApi } from '../admin/routes.js';
+import { createAdminApi, type AdminDeps } from '../admin/routes.js';
 import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { describeStatus } from '../admin/status.js';
 import { storeWarnings } from '../cluster/store-damage.js';
@@ -79,10 +78,7 @@ export interface Api {
   /** A client whose writes are refused once the role has another holder. */
   clientFor(role: string, epoch: number): InProcessClient;
   /** The HTTPS server. `warnings` are added to those of `skein status`. */
-  createServer(
-    importImage: (archive: Readable) => Promise<readonly string[]>,
-    warnings: () => readonly string[],
-  ): ApiServer;
+  createServer(images: Pick<AdminDeps, 'importImage' | 'registry'>, warnings: () => readonly string[]): ApiServer;
 }
 
 export function createApi(
@@ -140,7 +136,7 @@ export function createApi(
       ? new ServiceGroup('apiserver-parts', [pipeline.followers, audit.file], base.log)
       : pipeline.followers,
     clientFor: fencedClients(replica, pipeline, random, metrics),
-    createServer: (importImage, warnings) =>
+    createServer: (images, warnings) =>
       new ApiServer(
         {
           ...pipeline.server,
@@ -163,7 +159,7 @@ export function createApi(
             replica,
             release,
             client,
-            importImage,
+            images,
             warnings,
             {
               registry,
@@ -226,7 +222,7 @@ function createExtension(
   replica: Replica,
   release: KubernetesRelease,
   client: InProcessClient,
-  importImage: (archive: Readable) => Promise<readonly string[]>,
+  images: Pick<AdminDeps, 'importImage' | 'registry'>,
   warnings: () => readonly string[],
   { sessions, oidc, ...history }: HistoryDeps & Pick<ApiPipeline, 'sessions' | 'oidc'>,
   logs: LogsDeps,
@@ -318,7 +314,7 @@ function createExtension(
       if (code >= 300) throw ApiError.fromStatus(body as Partial<Status>);
       return body;
     },
-    importImage,
+    ...images,
     history,
     logs,
     conflicts: { registry: history.registry, conflicts: () => replica.conflicts, fresh: () => history.fresh() },

@@ -345,6 +345,16 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       'Thresholds for node-pressure eviction: the node admits no pods, removes unused images, then evicts pods. With `&`, both values must be crossed',
     ),
+  registryPort: port
+    .default(7450)
+    .describe(
+      "TCP port on loopback at which the container runtime pulls from the cluster's registry; opened on first use",
+    ),
+  registryGigabytes: positive.default(50).describe("Size of one namespace's images in the cluster's registry, in GiB"),
+  registryRetentionDays: integer
+    .min(0, 'must be 0 or more')
+    .default(30)
+    .describe("How long the cluster's registry keeps a tagged image that no workload names, in days; 0: for ever"),
   imageGcHighPercent: percent
     .default(85)
     .describe(

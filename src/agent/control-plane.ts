@@ -53,7 +53,7 @@ export type ControlPlaneSettings = Pick<
   AgentConfig,
   'eventTtlMinutes' | 'silentSeconds' | 'ingress' | 'ingressHttpPort' | 'ingressHttpsPort' | 'loadBalancer'
 > &
-  Partial<Pick<AgentConfig, 'safeMode' | 'cloudLoadBalancers' | 'clusterDomain'>> &
+  Partial<Pick<AgentConfig, 'safeMode' | 'cloudLoadBalancers' | 'registryRetentionDays' | 'clusterDomain'>> &
   MachinePorts;
 
 type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorizer' | 'aggregation' | 'metricsApis'> & {
@@ -177,6 +177,7 @@ function roleFactories(
         },
         nodeLifecycle: { unknownGraceMs: UNKNOWN_GRACE_MS, silentMs, podAnswers },
         taintEviction: { unknownGraceMs: UNKNOWN_GRACE_MS, silentMs },
+        registryRetentionDays: settings.registryRetentionDays,
         eventTtl: { ttlMs: settings.eventTtlMinutes * 60_000 },
         ingress: settings.ingress,
         gateways: { reservedPorts: machinePorts(settings), pools: settings.loadBalancer },

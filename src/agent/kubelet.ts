@@ -19,6 +19,7 @@ import type { ClusterDns, DnsSettings } from '../node/kubelet/pod-network-files.
 import type { Runtime } from '../node/runtime/runtime.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import type { NodeIdentityOptions } from '../node/kubelet/node-identity.js';
+import type { ClusterImages } from '../node/images/cluster-images.js';
 
 export interface NodeDeps {
   readonly client: Client;
@@ -37,6 +38,7 @@ export interface NodeKubeletDeps
   readonly nodes: Pick<Informer<Node>, 'addHandler'>;
   /** Absent: images come from registries only. */
   readonly peers?: PeerImages;
+  readonly cluster?: ClusterImages;
   /** Remembers which images this node brought to its engine. */
   readonly managed?: ManagedImages;
   /** Undefined while the pod network works, else why it does not. */

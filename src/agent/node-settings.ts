@@ -7,6 +7,8 @@ import type { AgentConfig } from './config.js';
 import { type KubeletAccess } from '../security/authz/kubelet-access.js';
 import type { MachineAddress } from '../host/machine-address.js';
 import type { Sites } from './sites.js';
+import type { ClusterImages } from '../node/images/cluster-images.js';
+import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 
 export interface NodeSettings {
   readonly config: AgentConfig;
@@ -25,6 +27,7 @@ export interface NodeSettings {
   readonly peerServers: () => readonly { readonly name: string; readonly server: string }[];
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
+  readonly registry: { readonly images: ClusterImages; readonly blobHandler: ExtraHandler };
   /** Who a caller of the kubelet is, and what it may. */
   readonly access: KubeletAccess;
 }

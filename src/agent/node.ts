@@ -59,7 +59,12 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     nodeName,
     (namespace, name) => kubelet.find(namespace, name)?.pod,
   );
-  const handlers = [volumes.handler, ...(policies ? [policies.handler] : []), podLogs.handler];
+  const handlers = [
+    volumes.handler,
+    settings.registry.blobHandler,
+    ...(policies ? [policies.handler] : []),
+    podLogs.handler,
+  ];
   const server = createKubeletServer(deps, { kubelet, runtime, facts, volumeUse: volumes.use, handlers }, settings);
 
   const group = new ServiceGroup(

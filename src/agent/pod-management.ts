@@ -52,6 +52,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       machine,
       nodes,
       peers,
+      cluster: settings.registry.images,
       managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,

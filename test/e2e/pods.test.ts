@@ -7,6 +7,7 @@ import type { Pod } from '../../src/api/types/core-v1.js';
 import { useCluster } from './harness/cluster.js';
 import { openRegistry } from './harness/registry.js';
 import { eventually } from './harness/wait.js';
+import { run } from './harness/command.js';
 
 const pod = (name: string, spec: string, container: string) => `
 apiVersion: v1
@@ -198,6 +199,18 @@ describe('pods on a node', function () {
     } finally {
       registry.close();
     }
+  });
+
+  it("get their images from the cluster's own registry", async () => {
+    const { program, args, env } = cluster
+      .agent(1)
+      .skein('image', 'push', 'busybox:skein', '--kubeconfig', cluster.kubeconfig);
+    const image = (await run(program, args, { env })).stdout.trim();
+    await cluster.kubectlMust(1, ['apply', '-f', '-'], {
+      input: pod('pushed', '', REST).replace('busybox:1.36', image),
+    });
+    await until('the pushed image runs', 'pushed', ({ status }) => status?.phase === 'Running');
+    assert.equal((await get('pushed')).status?.containerStatuses?.[0]?.imageID, image.replace(':skein@', '@'));
   });
 
   it('serve until they have ended when there is no other', async () => {

@@ -70,6 +70,7 @@ import { cloudNodesController } from './cloudnodes/controller.js';
 import { bootstrapTokensController } from './kubeletnodes/bootstrap-tokens.js';
 import { kubeletNodesController, type KubeletNodesOptions } from './kubeletnodes/controller.js';
 import { policyWarningsController } from './kubeletnodes/policy-warnings.js';
+import { registryImagesController } from './registryimages/controller.js';
 
 export interface ControllersOptions
   extends
@@ -101,6 +102,7 @@ export interface ControllersOptions
   /** The cluster's own ranges; without them no ServiceCIDR or IPAddress is kept. */
   readonly networks?: ServiceCidrOptions;
   readonly loadBalancer?: LoadBalancerOptions;
+  readonly registryRetentionDays?: number | undefined;
   /** What upstream kubelets are told; without it none can join. */
   readonly kubeletNodes?: KubeletNodesOptions;
   /** Where metrics come from; without it nothing is scaled. */
@@ -172,6 +174,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     nodeLifecycleController(deps, liveness, options.nodeLifecycle),
     taintEvictionController(deps, liveness, options.taintEviction),
     cloudNodesController(deps),
+    registryImagesController(deps, options.registryRetentionDays ?? 0),
     bootstrapTokensController(deps),
     policyWarningsController(deps),
     ...(options.kubeletNodes ? [kubeletNodesController(deps, options.kubeletNodes)] : []),

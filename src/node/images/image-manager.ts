@@ -15,6 +15,8 @@ import type { ManagedImages } from './managed-images.js';
 import type { PeerImages } from './peer-images.js';
 import { PullSlots } from './pull-slots.js';
 import { normalizeReference, parseReference, withDefaultTag } from './reference.js';
+import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import type { ClusterImages, LocatedImage } from './cluster-images.js';
 
 export type PullPolicy = 'Always' | 'IfNotPresent' | 'Never';
 
@@ -57,6 +59,8 @@ export interface ImageManagerDependencies {
   readonly log: Logger;
   /** Absent: only registries. */
   readonly peers?: PeerImages;
+  /** Absent: the cluster's own registry cannot be used. */
+  readonly cluster?: ClusterImages;
   /** Told of each image that was not on this machine before. */
   readonly managed?: Pick<ManagedImages, 'add' | 'originOf'>;
 }
@@ -96,6 +100,10 @@ export class ImageManager {
     const { reference: written, policy } = request;
     const parsed = parseReference(written);
     if (!parsed.ok) return this.invalidName(request, parsed.reason);
+    const { cluster } = this.deps;
+    const { domain } = parsed.reference;
+    if (cluster?.isEndpoint(domain)) return this.invalidName(request, `${domain} is reserved: use ${CLUSTER_REGISTRY}`);
+    if (cluster && domain === CLUSTER_REGISTRY) return this.backedOff(request) ?? this.fromCluster(request, cluster);
     const reference = withDefaultTag(written);
     let present: Image | undefined;
     try {
@@ -142,6 +150,22 @@ export class ImageManager {
     for (const key of this.failures.keys()) if (key.startsWith(`${owner}_`)) this.failures.delete(key);
   }
 
+  /** The tag is resolved at every start, whatever the pull policy: that is a local read, and it checks the pod's namespace. */
+  private async fromCluster(request: ImageRequest, cluster: ClusterImages): Promise<EnsuredImage> {
+    let located: LocatedImage;
+    let present: Image | undefined;
+    try {
+      located = await cluster.locate(request.reference, request.namespace ?? '');
+      present = await this.deps.runtime.imageStatus(located.reference);
+    } catch (error) {
+      return this.failed(request, error);
+    }
+    if (present) request.event('Normal', 'Pulled', `Container image "${request.reference}" already present on machine`);
+    const pull = { ...request, policy: 'Always', auths: [located.credentials] } as const;
+    const result = present ? ({ ok: true, image: present } as const) : await this.transfer(pull, located.reference);
+    return result.ok ? { ok: true, image: { ...result.image, digests: [located.publicReference] } } : result;
+  }
+
   private invalidName({ reference, event }: ImageRequest, why: string): EnsuredImage {
     const message = `Failed to apply default image tag "${reference}": couldn't parse image name "${reference}": ${why}`;
     event('Warning', 'InspectFailed', message);
@@ -171,11 +195,15 @@ export class ImageManager {
       request.event('Normal', 'Pulled', text);
       return { ok: true, image };
     } catch (error) {
-      const lastError = `rpc error: code = Unknown desc = ${errorText(error)}`;
-      request.event('Warning', 'Failed', `Failed to pull image "${request.reference}": ${lastError}`);
-      const retryAfterMs = this.noteFailure(keyOf(request), lastError);
-      return { ok: false, reason: 'ErrImagePull', message: lastError, retryAfterMs };
+      return this.failed(request, error);
     }
+  }
+
+  private failed(request: ImageRequest, error: unknown): EnsuredImage {
+    const lastError = `rpc error: code = Unknown desc = ${errorText(error)}`;
+    request.event('Warning', 'Failed', `Failed to pull image "${request.reference}": ${lastError}`);
+    const retryAfterMs = this.noteFailure(keyOf(request), lastError);
+    return { ok: false, reason: 'ErrImagePull', message: lastError, retryAfterMs };
   }
 
   /** One transfer per image and credentials: a private image of one pod must not come by the secret of another. */

@@ -129,3 +129,10 @@ export function bearerTokenOf(header: string | undefined): string | undefined {
   const match = /^bearer +(\S+) *$/i.exec(header ?? '');
   return match?.[1];
 }
+
+/** The password of an `Authorization: Basic` header. */
+export function basicPasswordOf(header: string | undefined): string | undefined {
+  const encoded = /^basic +(\S+) *$/i.exec(header ?? '')?.[1];
+  const pair = Buffer.from(encoded ?? '', 'base64').toString();
+  return pair.includes(':') ? pair.slice(pair.indexOf(':') + 1) : undefined;
+}

@@ -47,6 +47,8 @@ export interface Route {
   /** Exact, or a prefix followed by `*`. */
   readonly path: string;
   readonly access: RouteAccess;
+  /** For clients that know only passwords: a bearer token is also taken as one, and a request without credentials is asked for them. */
+  readonly basicAuth?: true;
   readonly body: RouteBody;
   /** For the body and the response together; `none` for a response that goes on until the client ends it. */
   readonly deadlineMs: number | 'none';

@@ -12,10 +12,10 @@ import type { Metrics } from '../../../base/metrics.js';
 import { uuid, type Random } from '../../../base/random.js';
 import { parseRequestTarget } from '../../../base/request-target.js';
 import { traced, within, type Span, type Tracer } from '../../../base/tracing.js';
-import { ApiError, badRequest, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
+import { ApiError, badRequest, methodNotAllowed, notFoundPath, unauthorized } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
-import { type Authenticator, bearerTokenOf } from '../../../security/authn/authenticator.js';
+import { type Authenticator, basicPasswordOf, bearerTokenOf } from '../../../security/authn/authenticator.js';
 import { ANONYMOUS_USER, type UserInfo } from '../../../security/authn/user.js';
 import type { AuthorizationAttributes, Authorizer } from '../../../security/authz/authorizer.js';
 import type { ServiceAccounts } from '../../../security/serviceaccounts/service-accounts.js';
@@ -525,19 +525,21 @@ export class ApiServer implements Service {
     const verb = path && verbOf(method, path, url.searchParams);
     const target = path && verb ? { path, verb } : undefined;
     const { audit, authorizer, extension } = this.deps;
+    const { pathname, searchParams } = url;
+    const routes = path || !extension ? [] : routesAt(extension.routes, pathname);
+    const route = routes.find(({ methods }) => methods.includes(method));
     let requester;
     try {
-      requester = await this.authenticate(request);
+      requester = await this.authenticate(request, route);
+      if (route?.basicAuth && requester.name === ANONYMOUS_USER) throw unauthorized();
     } catch (error) {
+      if (route?.basicAuth) response.setHeader?.('WWW-Authenticate', 'Basic realm="skein"');
       audit?.unauthenticated(request, auditId, verb ?? method.toLowerCase());
       sendGoAway(request);
       throw error;
     }
     if (requester.name === ANONYMOUS_USER) sendGoAway(request);
     if (path && !verb) throw methodNotAllowed();
-    const { pathname, searchParams } = url;
-    const routes = path || !extension ? [] : routesAt(extension.routes, pathname);
-    const route = routes.find(({ methods }) => methods.includes(method));
     const asked =
       typeof route?.access === 'function'
         ? attributesOf(requester, route.access(url), { pathname, method })
@@ -557,14 +559,16 @@ export class ApiServer implements Service {
     return { requester, user, target, route, attributes, auditId, beganMs };
   }
 
-  private async authenticate(request: ApiRequest): Promise<UserInfo> {
+  private async authenticate(request: ApiRequest, route: Route | undefined): Promise<UserInfo> {
     if (this.options.insecureUser && !this.options.tls && !request.headers.authorization)
       return this.options.insecureUser;
     const { certificate } = connectionOf(request);
     if (certificate?.expiresMs !== undefined) {
       this.requests?.certificate(certificate.expiresMs - this.deps.clock.nowMs());
     }
-    const bearerToken = bearerTokenOf(request.headers.authorization) ?? takeProtocolToken(request);
+    const { authorization } = request.headers;
+    const bearerToken =
+      bearerTokenOf(authorization) ?? (route?.basicAuth ? basicPasswordOf(authorization) : takeProtocolToken(request));
     return this.deps.authenticator.authenticate({
       ...(certificate ? { certificate } : {}),
       ...(bearerToken === undefined ? {} : { bearerToken }),

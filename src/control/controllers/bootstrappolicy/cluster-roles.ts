@@ -1,6 +1,7 @@
 /** The ClusterRoles that every cluster has (Kubernetes' "Default roles and role bindings"), but for controllers'. */
 import type { ClusterRole } from '../../../api/types/rbac-v1.js';
 import { EVENTS, paths, READ, rule, RBAC_GROUP, WRITE, type Rules } from './rule.js';
+import { IMAGES } from '../../../api/registry/names.js';
 
 const HEALTH = '/healthz /livez /readyz';
 const REVIEWS: Rules = [
@@ -97,8 +98,14 @@ const BUILT_IN_VIEW: Rules = [
   rule(READ, 'metrics.k8s.io', 'pods nodes'),
   rule(READ, GATEWAY, `gatewayclasses gateways ${ROUTES}`),
   rule(READ, SNAPSHOT, 'volumesnapshots'),
+  rule('list', IMAGES.group, IMAGES.resource),
 ];
-const BUILT_IN_EDIT: Rules = [rule(WRITE, GATEWAY, `gateways ${ROUTES}`), rule(WRITE, SNAPSHOT, 'volumesnapshots')];
+const BUILT_IN_EDIT: Rules = [
+  rule(WRITE, GATEWAY, `gateways ${ROUTES}`),
+  rule(WRITE, SNAPSHOT, 'volumesnapshots'),
+  // Not for viewers: an image may contain credentials.
+  rule('get create delete', IMAGES.group, IMAGES.resource),
+];
 
 const SCHEDULER: Rules = [
   EVENTS,
@@ -232,6 +239,7 @@ const RULES: Readonly<Record<string, Rules>> = {
   ],
   'system:aggregate-to-edit': AGGREGATE_TO_EDIT,
   'system:aggregate-to-view': AGGREGATE_TO_VIEW,
+  'skein:image-pusher': [rule('get create', IMAGES.group, IMAGES.resource)],
   'system:skein:aggregate-to-edit': BUILT_IN_EDIT,
   'system:skein:aggregate-to-view': BUILT_IN_VIEW,
 };

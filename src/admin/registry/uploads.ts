@@ -1,0 +1,108 @@
+/** Blob uploads at this peer, and the finished ones that no manifest names yet. They are not shared: a push must go to one peer. */
+import { RegistryError } from '../../api/registry/errors.js';
+import type { Cancel, Clock } from '../../base/clock.js';
+import { uuid, type Random } from '../../base/random.js';
+import type { BlobStore, PartialBlob } from '../../node/images/registry/blob-store.js';
+
+const MAX_UPLOADS_PER_NAMESPACE = 32;
+const MAX_FINISHED_PER_NAMESPACE = 1000;
+const IDLE_MS = 600_000;
+/** Shorter than the time for which the keeper leaves a blob that nothing refers to. */
+const FINISHED_MS = 3_000_000;
+
+interface Upload {
+  readonly blob: PartialBlob;
+  isBusy: boolean;
+  cancel: Cancel;
+}
+
+interface OfNamespace {
+  readonly open: Map<string, Upload>;
+  /** By digest. */
+  readonly finished: Map<string, { readonly size: number; readonly cancel: Cancel }>;
+}
+
+export class Uploads {
+  private readonly namespaces = new Map<string, OfNamespace>();
+
+  constructor(private readonly deps: { readonly clock: Clock; readonly random: Random; readonly store: BlobStore }) {}
+
+  async begin(namespace: string): Promise<string> {
+    const blob = await this.deps.store.begin();
+    const own = this.namespaces.get(namespace) ?? { open: new Map(), finished: new Map() };
+    if (own.open.size >= MAX_UPLOADS_PER_NAMESPACE || own.finished.size >= MAX_FINISHED_PER_NAMESPACE)
+      throw new RegistryError('TOOMANYREQUESTS', `the namespace ${namespace} has too many unfinished pushes`);
+    const id = uuid(this.deps.random);
+    this.namespaces.set(namespace, own);
+    own.open.set(id, { blob, isBusy: false, cancel: this.expireLater(namespace, id) });
+    return id;
+  }
+
+  /** Runs `work` on an upload that nothing else is using. */
+  async use<T>(namespace: string, id: string, work: (blob: PartialBlob) => Promise<T>): Promise<T> {
+    const upload = this.namespaces.get(namespace)?.open.get(id);
+    if (!upload)
+      throw new RegistryError(
+        'BLOB_UPLOAD_UNKNOWN',
+        'this peer does not know the upload: it has expired, or began at another',
+      );
+    if (upload.isBusy) throw new RegistryError('BLOB_UPLOAD_INVALID', 'another request is writing to this upload');
+    upload.cancel();
+    upload.isBusy = true;
+    try {
+      return await work(upload.blob);
+    } finally {
+      upload.isBusy = false;
+      if (this.namespaces.get(namespace)?.open.has(id)) upload.cancel = this.expireLater(namespace, id);
+    }
+  }
+
+  /** With a digest, the blob is stored and the namespace may refer to it for a while. */
+  async end(namespace: string, id: string, digest?: string): Promise<void> {
+    const own = this.namespaces.get(namespace);
+    const upload = own?.open.get(id);
+    if (!own || !upload) return;
+    try {
+      if (digest === undefined) return await upload.blob.discard();
+      await upload.blob.commit(digest);
+      own.finished.get(digest)?.cancel();
+      const cancel = this.deps.clock.timer(FINISHED_MS, () => this.forget(namespace, [digest]));
+      own.finished.set(digest, { size: upload.blob.size, cancel });
+    } finally {
+      own.open.delete(id);
+      this.forget(namespace, []);
+    }
+  }
+
+  sizeOf(namespace: string, digest: string): number | undefined {
+    return this.namespaces.get(namespace)?.finished.get(digest)?.size;
+  }
+
+  /** What the namespace has on this disk besides its images, in bytes. */
+  pendingBytes(namespace: string): number {
+    const own = this.namespaces.get(namespace);
+    const all = own ? [...[...own.open.values()].map(({ blob }) => blob), ...own.finished.values()] : [];
+    return all.reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** Once a manifest names them. */
+  forget(namespace: string, digests: readonly string[]): void {
+    const own = this.namespaces.get(namespace);
+    for (const digest of digests) {
+      own?.finished.get(digest)?.cancel();
+      own?.finished.delete(digest);
+    }
+    if (own && own.open.size + own.finished.size === 0) this.namespaces.delete(namespace);
+  }
+
+  stop(): void {
+    for (const { open, finished } of this.namespaces.values())
+      for (const { cancel } of [...open.values(), ...finished.values()]) cancel();
+    this.namespaces.clear();
+  }
+
+  private expireLater(namespace: string, id: string): Cancel {
+    // A file that cannot be deleted now goes at the next start.
+    return this.deps.clock.timer(IDLE_MS, () => void this.end(namespace, id).catch(() => undefined));
+  }
+}

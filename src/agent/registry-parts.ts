@@ -1,0 +1,73 @@
+/** Wires the parts of the image registry. */
+import { once, setMaxListeners } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { blobsOf, recordOf } from '../api/registry/records.js';
+import type { ConfigMap } from '../api/types/core-v1.js';
+import { DistributionApi } from '../admin/registry/handlers.js';
+import { Uploads } from '../admin/registry/uploads.js';
+import { BlobStore } from '../node/images/registry/blob-store.js';
+import { Catalog } from '../node/images/registry/catalog.js';
+import { BlobKeeper } from '../node/images/registry/keeper.js';
+import { locateImage } from '../node/images/registry/locate.js';
+import { LoopbackRegistry } from '../node/images/registry/loopback.js';
+import { localReader } from '../node/images/registry/reader.js';
+import { SharedBlobs, type BlobPeers } from '../node/images/registry/shared-blobs.js';
+import type { NodeDeps } from './kubelet.js';
+import type { NodeSettings } from './node-settings.js';
+
+export type RegistrySettings = Pick<NodeSettings, 'config' | 'nodeName' | 'peerServers'> & {
+  readonly sites: Pick<NodeSettings['sites'], 'servers'>;
+};
+
+export type RegistryParts = ReturnType<typeof registryParts>;
+
+/** Without a byte in either direction. A peer that is sent a blob syncs it to disk before it answers. */
+const SILENCE_MS = { HEAD: 5_000, GET: 60_000, PUT: 300_000 };
+
+function blobPeers({ nodeName, peerServers, sites }: RegistrySettings, signal: AbortSignal): BlobPeers {
+  return {
+    self: nodeName,
+    others: () => peerServers().map(({ name }) => name),
+    async request(peer, method, path, body) {
+      const server = sites.servers.kubelet(peer);
+      if (!server) throw new Error(`the address of ${peer} is not known`);
+      const headers = body ? { 'Content-Length': body.size } : {};
+      const request = httpsRequest({ ...server, method, path, headers, signal, timeout: SILENCE_MS[method] });
+      request.on('timeout', () => request.destroy(new Error(`${peer} does not answer`)));
+      // After the response has begun, its reader sees the failure.
+      request.on('error', () => undefined);
+      if (body) body.content.on('error', (error) => request.destroy(error)).pipe(request);
+      else request.end();
+      return ((await once(request, 'response')) as [IncomingMessage])[0];
+    },
+  };
+}
+
+export function registryParts(deps: NodeDeps, settings: RegistrySettings, directory: string) {
+  const { config, nodeName } = settings;
+  const stopping = new AbortController();
+  setMaxListeners(0, stopping.signal);
+  const store = new BlobStore(deps.random, directory);
+  const blobs = new SharedBlobs(store, blobPeers(settings, stopping.signal), deps.log);
+  const catalog = new Catalog(deps.client);
+  const uploads = new Uploads({ ...deps, store });
+  const reader = localReader(catalog, blobs, (namespace, digest) => uploads.sizeOf(namespace, digest));
+  const loopback = new LoopbackRegistry({ ...deps, reader }, config.registryPort);
+  const keeper = new BlobKeeper({ ...deps, self: nodeName, store, blobs });
+  const missing = deps.metrics.gauge(
+    'skein_registry_missing_blobs',
+    'Blobs that this peer is to keep and could not fetch',
+  );
+  return {
+    blobs,
+    handlers: new DistributionApi({ catalog, store, blobs, uploads, reader }, config.registryGigabytes * 2 ** 30),
+    locate: (image: string, namespace: string) => locateImage(reader, loopback, image, namespace),
+    sweep: async (records: readonly ConfigMap[]) => missing.set(await keeper.sweep(blobsOf(records.map(recordOf)))),
+    async stop() {
+      stopping.abort();
+      uploads.stop();
+      await loopback.stop();
+    },
+  };
+}

@@ -1,0 +1,114 @@
+/** Pushes an image to the cluster's registry; only the blobs that its namespace lacks are sent. */
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { ApiError } from '../../api/errors.js';
+import { OCI_MANIFEST } from '../../api/registry/manifest.js';
+import { CLUSTER_REGISTRY, type Repository } from '../../api/registry/names.js';
+import { REGISTRY_ROOT } from '../../api/registry/paths.js';
+import type { HttpConnection } from '../../client/http-connection.js';
+import type { CliContext } from '../context.js';
+import { CliError, systemText } from '../failure.js';
+import { prepareImage, type PreparedImage } from './archive.js';
+
+export interface PushTarget {
+  readonly repository: Repository;
+  readonly tag: string;
+}
+
+/** An image of the user's Docker, or an archive. */
+export type PushSource = { readonly docker: string } | { readonly archive: Readable };
+
+export interface Pushed {
+  /** What a pod names to get exactly this image. */
+  readonly image: string;
+  readonly blobs: number;
+  readonly sentBlobs: number;
+  readonly sentBytes: number;
+}
+
+async function prepareFromDocker(name: string, directory: string, env: CliContext['env']): Promise<PreparedImage> {
+  const docker = spawn('docker', ['save', '--', name], { env, stdio: ['ignore', 'pipe', 'pipe'] });
+  await once(docker, 'spawn').catch((cause: unknown) => {
+    throw new CliError(`cannot run docker: ${systemText(cause)}; without it, give --archive`, 1, { cause });
+  });
+  let errors = '';
+  docker.stderr.setEncoding('utf8').on('data', (text: string) => (errors = (errors + text).slice(-2000)));
+  const [prepared, closed] = await Promise.allSettled([prepareImage(docker.stdout, directory), once(docker, 'close')]);
+  if (closed.status === 'fulfilled' && closed.value[0] !== 0 && errors !== '')
+    throw new CliError(`docker save: ${errors.trim()}`);
+  if (prepared.status === 'rejected') throw prepared.reason;
+  return prepared.value;
+}
+
+async function send(
+  connection: HttpConnection,
+  { manifest, blobs }: PreparedImage,
+  { repository, tag }: PushTarget,
+): Promise<Pushed> {
+  const base = REGISTRY_ROOT + repository.path;
+  const isPresent = (digest: string) =>
+    connection.request({ method: 'HEAD', path: `${base}/blobs/${digest}` }).then(
+      () => true,
+      (error: unknown) => {
+        // An answer to HEAD has no text: the upload's will say why.
+        if (error instanceof ApiError && (error.code === 404 || error.code === 403)) return false;
+        throw error;
+      },
+    );
+  let [sentBlobs, sentBytes] = [0, 0];
+  for (const { digest, size, path } of blobs) {
+    if (await isPresent(digest)) continue;
+    const upload = {
+      query: { digest },
+      contentType: 'application/octet-stream',
+      body: createReadStream(path),
+      timeoutMs: 0,
+    };
+    await connection.request({ method: 'POST', path: `${base}/blobs/uploads/`, ...upload });
+    sentBlobs++;
+    sentBytes += size;
+  }
+  // The peer copies the blobs to a second machine before it answers.
+  await connection.request({
+    method: 'PUT',
+    path: `${base}/manifests/${tag}`,
+    contentType: OCI_MANIFEST,
+    body: manifest,
+    timeoutMs: 0,
+  });
+  const digest = createHash('sha256').update(manifest).digest('hex');
+  return {
+    image: `${CLUSTER_REGISTRY}/${repository.path}:${tag}@sha256:${digest}`,
+    blobs: blobs.length,
+    sentBlobs,
+    sentBytes,
+  };
+}
+
+export async function pushImage(
+  connection: HttpConnection,
+  source: PushSource,
+  target: PushTarget,
+  { env }: Pick<CliContext, 'env'>,
+): Promise<Pushed> {
+  await connection.request({ path: REGISTRY_ROOT }).catch((cause: unknown) => {
+    if (cause instanceof ApiError && cause.code === 404)
+      throw new CliError('this peer has no registry: upgrade it first', 1, { cause });
+    throw cause;
+  });
+  const directory = await mkdtemp(join(tmpdir(), 'skein-push-'));
+  try {
+    const image = await ('docker' in source
+      ? prepareFromDocker(source.docker, directory, env)
+      : prepareImage(source.archive, directory));
+    return await send(connection, image, target);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}

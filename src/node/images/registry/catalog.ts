@@ -1,0 +1,79 @@
+/** The registry's manifests and tags, read and written through the API. Reads see every push that was acknowledged. */
+import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
+import { RegistryError } from '../../../api/registry/errors.js';
+import { isDigest, type Repository } from '../../../api/registry/names.js';
+import {
+  RECORD_LABEL,
+  RECORD_NAMESPACE,
+  recordName,
+  recordOf,
+  toConfigMap,
+  type ImageRecord,
+  type ManifestRecord,
+} from '../../../api/registry/records.js';
+import { CONFIGMAPS, NAMESPACES } from '../../../api/resource.js';
+import type { ConfigMap, Namespace } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+
+const unlessAbsent = (error: unknown) => {
+  if (!isNotFound(error)) throw error;
+  return undefined;
+};
+
+export class Catalog {
+  constructor(private readonly client: Client) {}
+
+  /** By tag or digest. Throws `MANIFEST_UNKNOWN`. */
+  async resolve(repository: Repository, reference: string): Promise<ManifestRecord> {
+    const digest = isDigest(reference) ? reference : (await this.get(repository, reference))?.digest;
+    const record = digest === undefined ? undefined : await this.get(repository, digest);
+    if (record?.kind === 'manifest') return record;
+    throw new RegistryError(
+      'MANIFEST_UNKNOWN',
+      `${repository.path}${isDigest(reference) ? '@' : ':'}${reference} is not in the registry`,
+    );
+  }
+
+  async records(namespace: string): Promise<ImageRecord[]> {
+    const labelSelector = `${RECORD_LABEL}=${namespace}`;
+    const { items } = await this.client.list<ConfigMap>(CONFIGMAPS, { namespace: RECORD_NAMESPACE, labelSelector });
+    return items.flatMap((map) => recordOf(map) ?? []).filter(({ repository }) => repository.namespace === namespace);
+  }
+
+  /** Throws `NAME_UNKNOWN` unless images can be pushed to the namespace. */
+  async uidOf(name: string): Promise<string> {
+    const { metadata } = (await this.client.get<Namespace>(NAMESPACES, '', name).catch(unlessAbsent)) ?? {};
+    if (metadata?.uid && !metadata.deletionTimestamp) return metadata.uid;
+    throw new RegistryError('NAME_UNKNOWN', `there is no namespace ${name}: an image's name begins with its namespace`);
+  }
+
+  /** Replacing a record also restarts the time for which it counts as unused. */
+  async put(record: ImageRecord): Promise<void> {
+    const map = toConfigMap(record, await this.uidOf(record.repository.namespace));
+    try {
+      await this.client.create(CONFIGMAPS, map);
+    } catch (error) {
+      if (!isAlreadyExists(error)) throw error;
+      await this.client.update(CONFIGMAPS, map);
+    }
+  }
+
+  /** A manifest goes together with its tags. Throws `MANIFEST_UNKNOWN`. */
+  async remove(repository: Repository, reference: string): Promise<void> {
+    await this.resolve(repository, reference);
+    const tags = (await this.records(repository.namespace)).flatMap((record) =>
+      record.kind === 'tag' && record.digest === reference && record.repository.path === repository.path
+        ? [record.tag]
+        : [],
+    );
+    for (const one of [...tags, reference])
+      await this.client.delete(CONFIGMAPS, RECORD_NAMESPACE, recordName(repository, one)).catch(unlessAbsent);
+  }
+
+  private async get(repository: Repository, reference: string): Promise<ImageRecord | undefined> {
+    const map = await this.client
+      .get<ConfigMap>(CONFIGMAPS, RECORD_NAMESPACE, recordName(repository, reference))
+      .catch(unlessAbsent);
+    return map && recordOf(map);
+  }
+}

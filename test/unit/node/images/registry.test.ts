@@ -1,0 +1,193 @@
+/** Three peers' blob stores, joined by real HTTP servers on loopback. */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { createServer, request, type IncomingMessage, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { publish } from '../../../../src/admin/registry/publisher.js';
+import { Uploads } from '../../../../src/admin/registry/uploads.js';
+import { OCI_MANIFEST, type Descriptor } from '../../../../src/api/registry/manifest.js';
+import { parseRegistryPath } from '../../../../src/api/registry/paths.js';
+import { NAMESPACES } from '../../../../src/api/resource.js';
+import { silentLogger as log } from '../../../../src/base/log.js';
+import { seededRandom } from '../../../../src/base/random.js';
+import { BlobStore } from '../../../../src/node/images/registry/blob-store.js';
+import { Catalog } from '../../../../src/node/images/registry/catalog.js';
+import { BLOB_GRACE_MS, BlobKeeper } from '../../../../src/node/images/registry/keeper.js';
+import { rankHolders } from '../../../../src/node/images/registry/placement.js';
+import { localReader } from '../../../../src/node/images/registry/reader.js';
+import { SharedBlobs, type BlobPeers } from '../../../../src/node/images/registry/shared-blobs.js';
+import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { MemoryClient } from '../../../../src/testing/memory-client.js';
+
+const NAMES = ['a', 'b', 'c'];
+const describeText = (content: string): Descriptor => ({
+  digest: `sha256:${createHash('sha256').update(content).digest('hex')}`,
+  size: content.length,
+});
+const streamOf = (content: string) => Readable.from([Buffer.from(content)]);
+const LAYER = describeText('layer');
+
+describe("the cluster's registry", () => {
+  const random = seededRandom(1);
+  let directory: string;
+  let clock: ManualClock;
+  let alive: string[];
+  let peers: Map<string, { store: BlobStore; blobs: SharedBlobs; keeper: BlobKeeper; server: Server }>;
+  const peer = (name = 'a') => peers.get(name) ?? assert.fail(name);
+  const holders = async ({ digest }: Descriptor) => {
+    const sizes = await Promise.all(alive.map((name) => peer(name).store.sizeOf(digest)));
+    return alive.filter((_, at) => sizes[at] !== undefined);
+  };
+  const sweep = async (...referenced: Descriptor[]) => {
+    for (const name of alive)
+      await peer(name).keeper.sweep(new Map(referenced.map(({ digest, size }) => [digest, size])));
+  };
+  const send: BlobPeers['request'] = async (name, method, path, body) => {
+    const { port } = peer(name).server.address() as AddressInfo;
+    const sent = request({
+      host: '127.0.0.1',
+      port,
+      method,
+      path,
+      agent: false,
+      headers: body ? { 'Content-Length': body.size } : {},
+    });
+    if (body) body.content.pipe(sent);
+    else sent.end();
+    return ((await once(sent, 'response')) as [IncomingMessage])[0];
+  };
+
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'skein-registry-'));
+    [clock, alive, peers] = [new ManualClock(), NAMES, new Map()];
+    for (const self of NAMES) {
+      const store = new BlobStore(random, join(directory, self), 0);
+      const blobs = new SharedBlobs(
+        store,
+        { self, others: () => alive.filter((name) => name !== self), request: send },
+        log,
+      );
+      const server = createServer((incoming, outgoing) => void blobs.serve(incoming, outgoing));
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      peers.set(self, { store, blobs, server, keeper: new BlobKeeper({ clock, log, self, store, blobs }) });
+    }
+  });
+  afterEach(async () => {
+    for (const { server } of peers.values()) server.close();
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  it('stores nothing that differs from its digest or size, or that a full disk has no room for', async () => {
+    const put = (store: BlobStore, content: string) =>
+      store.put(LAYER.digest, { size: LAYER.size, content: streamOf(content) });
+    await assert.rejects(put(peer().store, 'other'), { code: 'DIGEST_INVALID' });
+    await assert.rejects(put(peer().store, 'layer and more'), { code: 'SIZE_INVALID' });
+    await assert.rejects(put(new BlobStore(random, join(directory, 'full'), Infinity), 'layer'), /nearly full/);
+    await assert.rejects(peer().store.read('sha256:../../x'), { code: 'DIGEST_INVALID' });
+    assert.deepEqual([await peer().store.list(), await readdir(join(directory, 'a/partial'))], [[], []]);
+  });
+
+  it('resumes an upload after a chunk that broke off', async () => {
+    const blob = await peer().store.begin();
+    await blob.append(streamOf('la'), () => undefined);
+    async function* broken() {
+      yield await Promise.resolve(Buffer.from('xx'));
+      throw new Error('reset');
+    }
+    await assert.rejects(
+      blob.append(broken(), () => undefined),
+      /reset/,
+    );
+    await blob.append(streamOf('yer'), () => undefined);
+    await blob.commit(LAYER.digest);
+    assert.equal(await text((await peer('b').blobs.open(LAYER)).content), 'layer');
+  });
+
+  it('replaces the copy of a dead machine and a damaged one, and drops surplus and unreferenced ones after an hour', async () => {
+    const [first = '', second = '', third = ''] = rankHolders(LAYER.digest, NAMES);
+    await peer(first).store.put(LAYER.digest, { size: LAYER.size, content: streamOf('layer') });
+    assert.ok(await peer(first).blobs.replicate(LAYER));
+    assert.deepEqual(await holders(LAYER), [first, second].toSorted());
+    alive = [second, third].toSorted();
+    await sweep(LAYER);
+    assert.deepEqual(await holders(LAYER), alive);
+
+    alive = NAMES;
+    await writeFile(join(directory, first, 'blobs', LAYER.digest.slice(7)), 'rot!!');
+    await assert.rejects(text((await peer(first).blobs.open(LAYER)).content), /damaged/);
+    await sweep(LAYER);
+    assert.deepEqual(await holders(LAYER), NAMES);
+    await clock.advance(BLOB_GRACE_MS);
+    await sweep(LAYER);
+    assert.deepEqual(await holders(LAYER), [first, second].toSorted());
+    await sweep();
+    assert.equal((await holders(LAYER)).length, 2);
+    await clock.advance(BLOB_GRACE_MS);
+    await sweep();
+    assert.deepEqual(await holders(LAYER), []);
+  });
+
+  it("lets a namespace neither read nor refer to another's blobs", async () => {
+    const client = new MemoryClient({ clock, random });
+    for (const name of ['one', 'two']) await client.create(NAMESPACES, { metadata: { name } });
+    const deps = {
+      ...peer(),
+      catalog: new Catalog(client),
+      uploads: new Uploads({ clock, random, store: peer().store }),
+    };
+    const reader = localReader(deps.catalog, deps.blobs, (namespace, digest) => deps.uploads.sizeOf(namespace, digest));
+    const repository = (namespace: string) => ({ namespace, path: `${namespace}/web` });
+    const push = (namespace: string, manifest: object = { schemaVersion: 2, config: LAYER, layers: [] }) =>
+      publish(deps, {
+        repository: repository(namespace),
+        reference: '1',
+        bytes: Buffer.from(JSON.stringify(manifest)),
+        contentType: OCI_MANIFEST,
+      });
+    const id = await deps.uploads.begin('one');
+    await assert.rejects(
+      deps.uploads.use('two', id, () => Promise.resolve()),
+      { code: 'BLOB_UPLOAD_UNKNOWN' },
+    );
+    await deps.uploads.use('one', id, (blob) => blob.append(streamOf('layer'), () => undefined));
+    await deps.uploads.end('one', id, LAYER.digest);
+    const { digest } = await push('one');
+    assert.equal(await text(await (await reader.blob(repository('one'), LAYER.digest)).open()), 'layer');
+
+    await assert.rejects(reader.blob(repository('two'), LAYER.digest), { code: 'BLOB_UNKNOWN' });
+    await assert.rejects(reader.manifest(repository('two'), digest), { code: 'MANIFEST_UNKNOWN' });
+    await assert.rejects(push('two'), { code: 'MANIFEST_BLOB_UNKNOWN' });
+    await assert.rejects(push('none'), { code: 'NAME_UNKNOWN' });
+    for (const layers of [
+      undefined,
+      [{ ...LAYER, size: -1 }],
+      [{ ...LAYER, urls: ['http://example.org'] }],
+      Array(257).fill(LAYER),
+    ])
+      await assert.rejects(push('one', { schemaVersion: 2, config: LAYER, layers }), { code: 'MANIFEST_INVALID' });
+    await deps.catalog.remove(repository('one'), digest);
+    assert.deepEqual(await deps.catalog.records('one'), []);
+  });
+
+  it('finds the namespace of a path only where the repository is valid', () => {
+    assert.deepEqual(parseRegistryPath('/v2/one/blobs/web/blobs/uploads/'), {
+      repository: { namespace: 'one', path: 'one/blobs/web' },
+      endpoint: 'uploads',
+      reference: '',
+    });
+    for (const path of [
+      'web/manifests/1',
+      'one/../two/web/manifests/1',
+      'One/web/manifests/1',
+      'one/web/tags/x',
+      'one/web/x/uploads/1',
+    ])
+      assert.equal(parseRegistryPath(`/v2/${path}`), undefined, path);
+  });
+});
