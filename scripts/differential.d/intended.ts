@@ -55,6 +55,11 @@ export const INTENDED: readonly Intended[] = [
     skein: /is invalid: spec: Invalid value/,
   },
   {
+    why: 'In a ResourceClaim or its template, an empty list or object counts as absent.',
+    requests: /^\w+ ResourceClaim(Template)?\/.*(capacity = \{\}|(finalizers|ownerReferences) = \[\])$/,
+    skein: /^20/,
+  },
+  {
     why: 'In 1.36 a duplicate in a list of resource.k8s.io is reported at the item, not at its key.',
     requests: /^\w+ Resource(Claim|ClaimTemplate|Slice)\//,
     skein: /\]: Duplicate value/,
