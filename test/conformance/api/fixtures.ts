@@ -46,6 +46,7 @@ const jobSpec = (): Json => ({ template: { spec: { ...podSpec(), restartPolicy: 
 const flowcontrol = { groupVersion: 'flowcontrol.apiserver.k8s.io/v1', clusterScoped: true } as const;
 const admission = { groupVersion: 'admissionregistration.k8s.io/v1', clusterScoped: true } as const;
 const resourceGroup = { groupVersion: 'resource.k8s.io/v1' } as const;
+const ALLOCATION = { allocationTimestamp: '2024-01-01T00:00:00Z' };
 const storage = { groupVersion: 'storage.k8s.io/v1', clusterScoped: true } as const;
 const networking = { groupVersion: 'networking.k8s.io/v1' } as const;
 
@@ -339,8 +340,15 @@ export const FIXTURES = {
     ...resourceGroup,
     plural: 'resourceclaims',
     kind: 'ResourceClaim',
+    statusKeepsMetadata: true,
     body: () => ({ spec: { devices: {} } }),
-    status: { patched: { devices: [] }, updated: { devices: [] } },
+    status: {
+      patched: { allocation: ALLOCATION },
+      updated: {
+        allocation: ALLOCATION,
+        reservedFor: [{ apiGroup: 'example.com', resource: 'tests', name: 'a', uid: 'a' }],
+      },
+    },
   },
   resourceClaimTemplate: {
     ...resourceGroup,
