@@ -25,6 +25,29 @@ export const INTENDED: readonly Intended[] = [
     skein: /^201/,
   },
   {
+    why: 'Since 1.36, a restart rule may also have the action RestartAllContainers.',
+    requests: /Pod\/restartrules/,
+    kubernetes: /supported values: "Restart"/,
+    skein: /supported values: "Restart", "RestartAllContainers"/,
+  },
+  {
+    why: 'Since 1.36, init containers can be resized.',
+    requests: /^scenario resize/,
+    kubernetes: /resources for non-sidecar init containers are immutable/,
+    skein: /./,
+  },
+  {
+    why: "Empty pod-level resources leave the QoS class to the pod's containers.",
+    requests: /spec\.resources = \{\}$/,
+    paths: /^\.status\.qosClass$/,
+  },
+  {
+    why: 'An empty list of claims in pod-level resources is the same as none.',
+    requests: /spec\.resources\.claims = \[\]$/,
+    kubernetes: /claims may not be set for Resources at pod-level/,
+    skein: /./,
+  },
+  {
     why: 'Items of a list have their apiVersion and kind.',
     requests: /^scenario /,
     paths: /^\.items\[\d+\]\.(apiVersion|kind)$/,

@@ -1,5 +1,6 @@
 /** Wires the kubelet's HTTP servers and the routes that skein adds to them. */
 import { inNetwork, parseAddress, parseNetwork } from '../base/ip-address.js';
+import type { ImageManager } from '../node/images/image-manager.js';
 import { ImageServer } from '../node/images/image-server.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
@@ -22,6 +23,7 @@ import { cachedInventory } from '../host/inventory.js';
 export interface KubeletServerParts {
   readonly kubelet: Kubelet;
   readonly runtime: Runtime;
+  readonly images: Pick<ImageManager, 'allowed'>;
   readonly facts: Omit<MachineFacts, 'pressure'>;
   readonly volumeUse: NodeVolumes['use'];
   readonly handlers: readonly ExtraHandler[];
@@ -38,7 +40,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
   const { kubelet, runtime } = parts;
   const { config, nodeName } = settings;
   const inventory = cachedInventory(deps.clock);
-  const imageServer = new ImageServer(runtime, deps.log);
+  const imageServer = new ImageServer(runtime, deps.log, { allowed: (id, name) => parts.images.allowed(id, name) });
   const { metrics } = deps;
   const slis = new HealthSlis([], 'healthz');
   return new KubeletServer(

@@ -65,7 +65,11 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     ...(policies ? [policies.handler] : []),
     podLogs.handler,
   ];
-  const server = createKubeletServer(deps, { kubelet, runtime, facts, volumeUse: volumes.use, handlers }, settings);
+  const server = createKubeletServer(
+    deps,
+    { kubelet, runtime, images, facts, volumeUse: volumes.use, handlers },
+    settings,
+  );
 
   const group = new ServiceGroup(
     'node',

@@ -1,4 +1,5 @@
 /** What a pod needs of its node beyond Kubernetes 1.32, and whether a node has it. The scheduler, admission and the kubelet ask the same. */
+import { NEWEST_MINOR } from './features/gates.js';
 import type { DeepReadonly } from './object.js';
 import type { Container, NodeStatus, PodSpec } from './types/core-v1.js';
 
@@ -8,6 +9,8 @@ type Status = DeepReadonly<NodeStatus>;
 export interface NodeFeature {
   /** Upstream's feature gate. */
   readonly name: string;
+  /** The first minor release that has it on by default. */
+  readonly since: number;
   /** The part of a pod that needs it. */
   readonly field: string;
   isUsed(spec: Spec, containers: readonly DeepReadonly<Container>[]): boolean;
@@ -24,49 +27,57 @@ export const declares = (status: Status | undefined, name: string): boolean =>
 const declaredBySkein = (name: string) => (status: Status) =>
   declares(status, name) || !status.nodeInfo?.kubeletVersion?.includes('skein');
 
-/** Such a kubelet ignores the fields. After a rollback it also leaves what a newer one has declared. */
-const isOldNode = (status: Status | undefined): boolean =>
-  status?.nodeInfo?.kubeletVersion?.startsWith('v1.32.') ?? false;
+/** Of the node's kubelet; a node that does not say has the newest. */
+const minorOf = (status: Status | undefined): number =>
+  Number(/^v1\.(\d+)\./.exec(status?.nodeInfo?.kubeletVersion ?? '')?.[1] ?? NEWEST_MINOR);
+
+/** Such a kubelet may ignore fields. After a rollback it also leaves what a newer one has declared. */
+export const isOldNode = (status: Status | undefined): boolean => minorOf(status) < NEWEST_MINOR;
 
 export const hasPodLevelResources = (spec: Spec | undefined): boolean =>
   Object.keys(spec?.resources?.requests ?? {}).length + Object.keys(spec?.resources?.limits ?? {}).length > 0;
 
-const RECURSIVE_READ_ONLY: NodeFeature = {
-  name: 'RecursiveReadOnlyMounts',
-  field: 'recursiveReadOnly: Enabled',
-  isUsed: (_, containers) =>
-    containers.some(({ volumeMounts }) => volumeMounts?.some((mount) => mount.recursiveReadOnly === 'Enabled')),
-  isSupported: (status) => handlerFeatures(status)?.recursiveReadOnlyMounts !== false,
-};
-
 const FEATURES: readonly NodeFeature[] = [
   {
     name: 'UserNamespacesSupport',
+    since: 33,
     field: 'hostUsers: false',
     isUsed: (spec) => spec.hostUsers === false,
     isSupported: (status) => handlerFeatures(status)?.userNamespaces === true,
   },
   {
     name: 'SupplementalGroupsPolicy',
+    since: 33,
     field: 'supplementalGroupsPolicy: Strict',
     isUsed: (spec) => spec.securityContext?.supplementalGroupsPolicy === 'Strict',
     isSupported: (status) => status.features?.supplementalGroupsPolicy === true,
   },
-  RECURSIVE_READ_ONLY,
+  {
+    name: 'RecursiveReadOnlyMounts',
+    since: 31,
+    field: 'recursiveReadOnly: Enabled',
+    isUsed: (_, containers) =>
+      containers.some(({ volumeMounts }) => volumeMounts?.some((mount) => mount.recursiveReadOnly === 'Enabled')),
+    // Earlier releases of skein do not say.
+    isSupported: (status) => handlerFeatures(status)?.recursiveReadOnlyMounts !== false,
+  },
   {
     name: 'ImageVolume',
+    since: 35,
     field: 'image volumes',
     isUsed: (spec) => spec.volumes?.some(({ image }) => image !== undefined) ?? false,
     isSupported: declaredBySkein('ImageVolume'),
   },
   {
     name: 'PodLevelResources',
+    since: 34,
     field: 'pod-level resources',
     isUsed: hasPodLevelResources,
     isSupported: declaredBySkein('PodLevelResources'),
   },
   {
     name: 'RestartAllContainersOnContainerExits',
+    since: 36,
     field: 'the action RestartAllContainers',
     isUsed: (_, containers) =>
       containers.some((one) => one.restartPolicyRules?.some(({ action }) => action === 'RestartAllContainers')),
@@ -74,6 +85,7 @@ const FEATURES: readonly NodeFeature[] = [
   },
   {
     name: 'ContainerRestartRules',
+    since: 35,
     field: 'restart policies of containers',
     isUsed: (spec) =>
       (spec.containers ?? []).some(({ restartPolicy }) => restartPolicy !== undefined) ||
@@ -81,10 +93,11 @@ const FEATURES: readonly NodeFeature[] = [
   },
   {
     name: 'EnvFiles',
+    since: 35,
     field: 'fileKeyRef',
     isUsed: (_, containers) => containers.some(({ env }) => env?.some(({ valueFrom }) => valueFrom?.fileKeyRef)),
   },
-  { name: 'HostnameOverride', field: 'hostnameOverride', isUsed: (spec) => Boolean(spec.hostnameOverride) },
+  { name: 'HostnameOverride', since: 35, field: 'hostnameOverride', isUsed: (spec) => Boolean(spec.hostnameOverride) },
 ];
 
 export function neededFeatures(spec: Spec | undefined): NodeFeature[] {
@@ -95,9 +108,5 @@ export function neededFeatures(spec: Spec | undefined): NodeFeature[] {
 
 /** The first of them that the node lacks. */
 export function missingFeature(needed: readonly NodeFeature[], status: Status = {}): NodeFeature | undefined {
-  return needed.find((feature) => {
-    // Those kubelets have recursive read-only mounts where their runtime does, but do not say so.
-    if (isOldNode(status) && feature !== RECURSIVE_READ_ONLY) return true;
-    return feature.isSupported?.(status) === false;
-  });
+  return needed.find((feature) => minorOf(status) < feature.since || feature.isSupported?.(status) === false);
 }

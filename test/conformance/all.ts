@@ -47,6 +47,9 @@ import { rows as probes } from './node/probes.js';
 import { rows as securityContext } from './node/security.js';
 import { rows as streams } from './node/streams.js';
 import { rows as ephemeralContainers } from './nodex/ephemeral-containers.js';
+import { rows as generation } from './nodex/generation.js';
+import { rows as imageVolume } from './nodex/image-volume.js';
+import { rows as resize } from './nodex/resize.js';
 import { rows as namespaces } from './nslife/namespaces.js';
 import { rows as limits } from './quota/admission.js';
 import { rows as quota } from './quota/quota.js';
@@ -89,7 +92,9 @@ export const ALL: Rows = {
   ...gatewayExtensions,
   ...gatewayListeners,
   ...gatewayRoutes,
+  ...generation,
   ...hooks,
+  ...imageVolume,
   ...initContainers,
   ...jobs,
   ...kinds,
@@ -107,6 +112,7 @@ export const ALL: Rows = {
   ...probes,
   ...quota,
   ...replicas,
+  ...resize,
   ...runningPods,
   ...scheduling,
   ...securityContext,

@@ -23,6 +23,8 @@ const CHOICE = new Set([
   'sec-no-escalation',
   'ephemeral-create',
   'sa-mount',
+  'resize-burstable',
+  'image-volume',
   // Network: names, host ports, both protocols across nodes, a Service that becomes another and remembers its clients.
   'dns-services',
   'hostport-no-conflict',

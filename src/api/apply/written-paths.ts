@@ -20,6 +20,7 @@ const STATUS_ALONE = allBut('spec', 'metadata');
 const SPECIAL: Readonly<Record<string, WrittenPaths>> = {
   'pods/status': allBut('spec', 'metadata.deletionTimestamp', 'metadata.ownerReferences'),
   'pods/ephemeralcontainers': only('spec.ephemeralContainers'),
+  'pods/resize': only('spec.containers', 'spec.initContainers', 'spec.resources'),
   'deployments.apps/status': allBut('spec', 'metadata.labels'),
   'certificatesigningrequests.certificates.k8s.io/status': allBut('spec', 'status.conditions'),
   'certificatesigningrequests.certificates.k8s.io/approval': allBut('spec', 'status.certificate'),

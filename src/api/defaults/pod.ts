@@ -13,6 +13,7 @@ import type {
   ResourceRequirements,
   Volume,
 } from '../types/core-v1.js';
+import { defaultPodResources } from './pod-resources.js';
 import { isRepositoryName } from '../image-reference.js';
 import { parseQuantity, Quantity } from '../quantity.js';
 
@@ -80,7 +81,10 @@ function defaultContainer(container: Container | EphemeralContainer): void {
   container.resources ??= {};
   defaultResources(container.resources);
   for (const port of container.ports ?? []) port.protocol ??= 'TCP';
-  for (const { valueFrom } of container.env ?? []) if (valueFrom) defaultReferences(valueFrom);
+  for (const { valueFrom } of container.env ?? []) {
+    if (valueFrom) defaultReferences(valueFrom);
+    if (valueFrom?.fileKeyRef) valueFrom.fileKeyRef.optional ??= false;
+  }
   defaultProbe(container.livenessProbe);
   defaultProbe(container.readinessProbe);
   defaultProbe(container.startupProbe);
@@ -144,6 +148,7 @@ function defaultVolume(volume: Volume): void {
       defaultDownwardItems(source.downwardAPI?.items);
     }
   }
+  if (volume.image) volume.image.pullPolicy ??= pullPolicyOf(volume.image.reference ?? '');
   defaultVolumeSources(volume);
   defaultClaimSpec(volume.ephemeral?.volumeClaimTemplate?.spec);
 }
@@ -165,6 +170,7 @@ export function defaultPodSpec(spec: PodSpec): void {
   for (const container of spec.ephemeralContainers ?? []) defaultContainer(container);
   for (const volume of spec.volumes ?? []) defaultVolume(volume);
   roundResources(spec.overhead);
+  defaultResources(spec.resources);
 }
 
 export function defaultPodTemplate(template: PodTemplateSpec | undefined): void {
@@ -200,4 +206,5 @@ export function defaultPod(pod: Pod): void {
     requestsFromLimits(container.resources);
     if (spec.hostNetwork === true) hostPorts(container.ports);
   }
+  defaultPodResources(spec);
 }

@@ -8,6 +8,7 @@ import { groupResourceOf } from '../resource.js';
 import type { PersistentVolumeClaim, Pod, ResourceQuota, Service } from '../types/core-v1.js';
 import { amountsOf, ONE, type Amounts, type QuantityMap } from './amounts.js';
 import { RESOURCE_CLAIM_EVALUATOR } from './devices.js';
+import { heldSpec } from './held-resources.js';
 import { podLimits, podRequests } from './pod-resources.js';
 import { claimIsInScope, podIsInScope, scopesOf } from './scopes.js';
 
@@ -76,8 +77,9 @@ const POD_EVALUATOR: QuotaEvaluator = {
     const out = new Map([['count/pods', ONE]]);
     if (isSpent(pod, nowMs)) return out;
     out.set('pods', ONE);
-    charge(out, 'requests', podRequests(pod.spec));
-    charge(out, 'limits', podLimits(pod.spec));
+    const spec = heldSpec(pod);
+    charge(out, 'requests', podRequests(spec));
+    charge(out, 'limits', podLimits(spec));
     return out;
   },
 };

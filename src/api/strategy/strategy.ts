@@ -14,6 +14,7 @@ import { settleDataSource } from './claims.js';
 import { dropDisabledFields } from './disabled-fields.js';
 import { semanticEqual } from './equality.js';
 import { selectOwnPods } from './job.js';
+import { mergeLabelKeys, prepareResize } from './pod.js';
 import { qosClassOf } from './qos.js';
 import { prepareServiceForCreate, prepareServiceForUpdate } from './service.js';
 
@@ -86,7 +87,10 @@ const MAX_GENERATED_PREFIX = 58;
 
 const keyOf = ({ group, kind }: Pick<ResourceInfo, 'group' | 'kind'>) => `${group}/${kind}`;
 const hasStatus = (info: ResourceInfo) => info.subresources.has('status');
-const hasGeneration = (info: ResourceInfo) => info.custom || WITH_GENERATION.has(keyOf(info));
+const hasGeneration = (info: ResourceInfo) =>
+  info.custom ||
+  WITH_GENERATION.has(keyOf(info)) ||
+  (keyOf(info) === '/Pod' && info.features.has('PodObservedGenerationTracking'));
 
 /** RFC 3339 to the second, as `metav1.Time` is written. */
 export const timestamp = rfc3339;
@@ -157,6 +161,7 @@ function prepareKindForCreate(info: ResourceInfo, object: KubeObject, context: C
       return;
     case '/Pod':
       copyAppArmorAnnotations(object as Pod);
+      mergeLabelKeys(object as Pod);
       return;
     case '/LimitRange':
       object.metadata.name ||= context.uid;
@@ -286,6 +291,8 @@ function prepareOtherUpdate(subresource: string, object: KubeObject, old: KubeOb
       const spec = { ...kept, ...(ephemeralContainers === undefined ? {} : { ephemeralContainers }) };
       return { ...old, metadata: { ...old.metadata, ...versionOf(metadata) }, spec };
     }
+    case 'resize':
+      return prepareResize(object as Pod, old as Pod);
     case 'finalize': {
       const { finalizers } = (object.spec ?? {}) as { finalizers?: string[] };
       const spec = { ...(old.spec as object | undefined), finalizers: finalizers ?? [] };
@@ -336,7 +343,7 @@ function prepareWholeUpdate(info: ResourceInfo, object: KubeObject, old: KubeObj
 
 /**
  * Prepares a decoded and defaulted object (owned by the caller; its metadata is changed in place) to replace `old` through
- * the resource itself (`''`) or a subresource that takes the whole object: `status`, `ephemeralcontainers`, `finalize`,
+ * the resource itself (`''`) or a subresource that takes the whole object: `status`, `ephemeralcontainers`, `resize`, `finalize`,
  * `approval`. Returns the object to validate and store, which shares the parts it keeps with `old`.
  */
 export function prepareForUpdate(
@@ -348,8 +355,8 @@ export function prepareForUpdate(
   keepSystemFields(object.metadata, old.metadata);
   dropDisabledFields(info, object, old);
   if (subresource === 'status') return prepareStatusUpdate(info, object, old);
-  if (subresource !== '') return prepareOtherUpdate(subresource, object, old);
-  const result = prepareWholeUpdate(info, object, old);
+  const result =
+    subresource === '' ? prepareWholeUpdate(info, object, old) : prepareOtherUpdate(subresource, object, old);
   // A CSIDriver has no generation until its first change.
   if ((hasGeneration(info) || keyOf(info) === 'storage.k8s.io/CSIDriver') && asksForMore(info, result, old)) {
     result.metadata.generation = (old.metadata.generation ?? 0) + 1;

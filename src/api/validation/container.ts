@@ -274,10 +274,6 @@ export function validateContainer(
   if (!image) errors.required(`${at}.image`);
   errors.oneOf(`${at}.imagePullPolicy`, container.imagePullPolicy, PULL_POLICIES);
   errors.oneOf(`${at}.terminationMessagePolicy`, container.terminationMessagePolicy, ['File', 'FallbackToLogsOnError']);
-  if (container.restartPolicy !== undefined && (!role.init || container.restartPolicy !== 'Always')) {
-    if (role.init) errors.notSupported(`${at}.restartPolicy`, container.restartPolicy, ['Always']);
-    else errors.forbidden(`${at}.restartPolicy`, 'may not be set for non-init containers');
-  }
   validatePorts(errors, `${at}.ports`, container.ports);
   validateEnv(errors, `${at}.env`, container.env);
   validateEnvFrom(errors, `${at}.envFrom`, container.envFrom);

@@ -10,6 +10,7 @@ import type { FieldErrors } from './field-errors.js';
 import { validateLabels } from './metadata.js';
 import { validatePodAnnotations } from './pod-annotations.js';
 import { validateOs } from './pod-os.js';
+import { validatePodFeatures } from './pod-features.js';
 import { validatePodSecurity } from './security-context.js';
 import { validateAmounts } from './selectors.js';
 import { validateTolerations } from './tolerations.js';
@@ -141,6 +142,7 @@ export function validatePodSpec(errors: FieldErrors, at: string, spec: ReadSpec 
   validateContainers(errors, at, spec, volumes);
   if (!spec.restartPolicy) errors.required(`${at}.restartPolicy`);
   else errors.oneOf(`${at}.restartPolicy`, spec.restartPolicy, RESTART_POLICIES);
+  validatePodFeatures(errors, at, spec);
   validateDns(errors, at, spec);
   validateGates(errors, at, spec);
   validatePodClaims(errors, at, spec);

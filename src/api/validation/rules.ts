@@ -21,6 +21,7 @@ import * as flowcontrol from './flowcontrol.js';
 import { validateMutatingPolicy, validateMutatingPolicyBinding } from './mutating-policies.js';
 import * as networking from './networking.js';
 import * as volumes from './persistent-volumes.js';
+import { validatePodResize } from './pod-resize.js';
 import { validatePodTemplateObject } from './pod-template.js';
 import { validateEphemeralUpdate, validatePodStatusUpdate, validatePodUpdate } from './pod-update.js';
 import * as pod from './pod.js';
@@ -89,7 +90,11 @@ export const RULES: Readonly<Record<string, KindRules>> = {
     ...rules(pod.validatePod, validatePodUpdate),
     create: rule(pod.validatePodCreate),
     status: rule(pod.validatePodStatus),
-    subresources: { status: update(validatePodStatusUpdate), ephemeralcontainers: update(validateEphemeralUpdate) },
+    subresources: {
+      resize: update(validatePodResize),
+      status: update(validatePodStatusUpdate),
+      ephemeralcontainers: update(validateEphemeralUpdate),
+    },
   },
   '/PodTemplate': rules(validatePodTemplateObject),
   '/ReplicationController': {

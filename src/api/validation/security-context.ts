@@ -84,7 +84,11 @@ export function validatePodSecurity(errors: FieldErrors, at: string, spec: Sent<
   }
   if (spec.hostUsers === false) {
     for (const field of ['hostNetwork', 'hostPID', 'hostIPC'] as const) {
-      if (spec[field] === true) errors.forbidden(`${at}.${field}`, 'when `pod.Spec.HostUsers` is false');
+      if (spec[field] === true)
+        errors.forbidden(
+          `${at}.${field === 'hostNetwork' ? field : `H${field.slice(1)}`}`,
+          'when `hostUsers` is false',
+        );
     }
   }
   if (context === undefined) return;

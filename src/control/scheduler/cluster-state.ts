@@ -39,6 +39,13 @@ export interface ClusterStateOptions {
 const EMPTY: LabelMap = Object.freeze({});
 const NO_COUNTS = new PodCounter();
 
+const featuresOf = ({ status }: Node) => [
+  status?.features,
+  status?.runtimeHandlers,
+  status?.declaredFeatures,
+  status?.nodeInfo?.kubeletVersion,
+];
+
 export class ClusterState {
   /** Nodes that exist, in a stable order. */
   readonly nodes: NodeInfo[] = [];
@@ -83,7 +90,8 @@ export class ClusterState {
     const relevant =
       topologyChanged ||
       !sameJson(before.spec, node.spec) ||
-      !sameJson(before.status?.allocatable, node.status?.allocatable);
+      !sameJson(before.status?.allocatable, node.status?.allocatable) ||
+      !sameJson(featuresOf(before), featuresOf(node));
     info.setNode(node);
     this.countImages(info, 1);
     if (topologyChanged) this.topologyVersion += 1;

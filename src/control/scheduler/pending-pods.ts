@@ -3,7 +3,7 @@ import { sameJson } from '../../base/same-json.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { keyOf } from '../../api/object.js';
 import type { ClusterState } from './cluster-state.js';
-import { podInfoOf, type PodInfo } from './pod-info.js';
+import { countedSpec, podInfoOf, type PodInfo } from './pod-info.js';
 import { isPreemptionVictim } from './preemptor.js';
 import { SCHEDULER_NAME } from './reporter.js';
 import type { SchedulingQueue } from './scheduling-queue.js';
@@ -23,7 +23,7 @@ function sameForUs(a: Pod, b: Pod): boolean {
   if (a.metadata.deletionTimestamp !== b.metadata.deletionTimestamp) return false;
   // Said before the deletion, as a rule; what waits for it needs to know.
   if (a.metadata.deletionTimestamp && isPreemptionVictim(a) !== isPreemptionVictim(b)) return false;
-  return sameJson(a.metadata.labels, b.metadata.labels) && sameJson(a.spec, b.spec);
+  return sameJson(a.metadata.labels, b.metadata.labels) && sameJson(countedSpec(a), countedSpec(b));
 }
 
 export class PendingPods {

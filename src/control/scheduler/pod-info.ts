@@ -1,6 +1,7 @@
 /** What the scheduler needs to know of a pod, worked out once. Immutable. */
 import type { Pod, Toleration, TopologySpreadConstraint } from '../../api/types/core-v1.js';
 import { controllerOf, keyOf } from '../../api/object.js';
+import { heldSpec, isResizeInfeasible } from '../../api/quota/held-resources.js';
 import { compileAffinityTerm, type AffinityTerm } from './affinity-term.js';
 import { podRequests, type Resources } from './resources.js';
 import {
@@ -139,6 +140,9 @@ export function normalImage(image: string): string {
   return image.lastIndexOf(':') <= image.lastIndexOf('/') ? `${image}:latest` : image;
 }
 
+/** With the resources that the pod holds while it is resized. */
+export const countedSpec = (pod: Pod) => heldSpec(pod, isResizeInfeasible(pod));
+
 /** Reads a pod. Never throws for a pod that the API accepted. */
 export function podInfoOf(pod: Pod): PodInfo {
   const namespace = pod.metadata.namespace ?? '';
@@ -152,7 +156,7 @@ export function podInfoOf(pod: Pod): PodInfo {
     priority: pod.spec?.priority ?? 0,
     ownerUid: controllerOf(pod)?.uid ?? '',
     terminating: pod.metadata.deletionTimestamp !== undefined,
-    requests: podRequests(pod.spec),
+    requests: podRequests(countedSpec(pod)),
     hostPorts: hostPortsOf(pod),
     tolerations: pod.spec?.tolerations ?? NONE,
     ...nodeRules(pod),

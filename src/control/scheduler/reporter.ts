@@ -148,12 +148,16 @@ export class Reporter {
 
   private async setCondition(pod: Pod, message: string): Promise<void> {
     const before = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
-    if (before?.status === 'False' && before.reason === 'Unschedulable' && before.message === message) return;
+    const { generation } = pod.metadata;
+    const isCurrent = (before?.observedGeneration ?? generation) === generation;
+    if (isCurrent && before?.status === 'False' && before.reason === 'Unschedulable' && before.message === message)
+      return;
     const condition = {
       type: 'PodScheduled',
       status: 'False',
       reason: 'Unschedulable',
       message,
+      ...(generation ? { observedGeneration: generation } : {}),
       lastProbeTime: null,
       lastTransitionTime:
         before?.status === 'False' && before.lastTransitionTime

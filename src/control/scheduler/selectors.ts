@@ -31,7 +31,9 @@ export function narrowSelector(
   keys: readonly string[] | undefined,
   operator: 'In' | 'NotIn',
 ): LabelSelector | undefined {
-  const present = (keys ?? []).filter((key) => labels[key] !== undefined);
+  // The API server merges them when it creates a pod; earlier releases did not.
+  const merged = new Set(keys && selector?.matchExpressions?.map(({ key }) => key));
+  const present = (keys ?? []).filter((key) => labels[key] !== undefined && !merged.has(key));
   if (!selector || present.length === 0) return selector;
   return {
     ...selector,

@@ -13,6 +13,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import { RuntimeError, type Image, type Runtime } from '../runtime/runtime.js';
 import type { ManagedImages } from './managed-images.js';
 import type { PeerImages } from './peer-images.js';
+import { allows, fingerprintsOf, type Allowed, type Credentials } from './pull-records.js';
 import { PullSlots } from './pull-slots.js';
 import { normalizeReference, parseReference, withDefaultTag } from './reference.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
@@ -33,11 +34,6 @@ export type EnsuredImage =
       /** Milliseconds until another try can do anything; 0 when a retry may help at once. */
       readonly retryAfterMs: number;
     };
-
-export interface Credentials {
-  readonly username: string;
-  readonly password: string;
-}
 
 export interface ImageRequest {
   /** As written in the pod. */
@@ -62,7 +58,7 @@ export interface ImageManagerDependencies {
   /** Absent: the cluster's own registry cannot be used. */
   readonly cluster?: ClusterImages;
   /** Told of each image that was not on this machine before. */
-  readonly managed?: Pick<ManagedImages, 'add' | 'originOf'>;
+  readonly managed?: Pick<ManagedImages, 'add' | 'originOf' | 'pulls'>;
 }
 
 export interface ImageManagerOptions {
@@ -70,6 +66,11 @@ export interface ImageManagerOptions {
   readonly maxParallelPulls?: number;
   /** Back-off after failures, in milliseconds; 10 s doubling to 5 min unless told. */
   readonly backoff?: { readonly baseMs: number; readonly maxMs: number };
+}
+
+interface Brought {
+  readonly image: Image;
+  readonly allowed: Allowed;
 }
 
 interface Failure {
@@ -116,6 +117,8 @@ export class ImageManager {
       request.event('Warning', 'InspectFailed', message);
       return { ok: false, reason: 'ImageInspectError', message, retryAfterMs: 0 };
     }
+    // Another pod's credentials brought it: this one has to show the registry its own.
+    if (present && !allows(await this.allowed(present.id, reference), request.auths)) present = undefined;
     if (present && (policy === 'Never' || (policy === 'IfNotPresent' && !present.foreign))) {
       request.event('Normal', 'Pulled', `Container image "${written}" already present on machine`);
       return { ok: true, image: present };
@@ -141,8 +144,14 @@ export class ImageManager {
     for (const name of before ? names : []) {
       const image = await runtime.imageStatus(name);
       if (image && !before?.has(image.id)) await managed?.add(image.id, 'archive');
+      if (image) await managed?.pulls.forget(image.id);
     }
     return names;
+  }
+
+  /** Whose credentials let a pod use the image that is here by that reference. */
+  async allowed(id: string, reference: string): Promise<Allowed> {
+    return this.deps.managed?.pulls.allowed(id, reference);
   }
 
   /** Drops the back-offs of a pod that is gone. */
@@ -224,8 +233,15 @@ export class ImageManager {
   private async fetch(request: ImageRequest, reference: string): Promise<Image> {
     const { runtime, managed } = this.deps;
     const before = managed ? await runtime.imageStatus(reference) : undefined;
-    const sent = request.policy === 'IfNotPresent' ? await this.fromPeer(reference) : undefined;
-    const image = sent ?? (await this.fromRegistry(request, reference));
+    const isPrivate = managed !== undefined && (request.auths?.length ?? 0) > 0;
+    const here = new Set(isPrivate ? (await runtime.listImages()).map(({ id }) => id) : []);
+    const bring = async () => {
+      const sent = request.policy === 'IfNotPresent' ? await this.fromPeer(request, reference) : undefined;
+      const { image, allowed } = sent ?? (await this.fromRegistry(request, reference));
+      await managed?.pulls.add(image.id, reference, allowed, !here.has(image.id) && image.id !== before?.id);
+      return { image, sent: sent !== undefined };
+    };
+    const { image, sent } = await (isPrivate && !before ? managed.pulls.guard(reference, bring) : bring());
     // What the machine's owner had put here stays theirs, and what a registry has once sent stays known as pulled.
     const known = await managed?.originOf(image.id);
     if (known === undefined ? image.id !== before?.id : !sent)
@@ -234,13 +250,16 @@ export class ImageManager {
   }
 
   /** With every credential that fits, until one does. */
-  private async fromRegistry({ auths = [] }: ImageRequest, reference: string): Promise<Image> {
-    const { runtime } = this.deps;
-    if (auths.length <= 1) return runtime.pullImage(reference, auths[0]);
+  private async fromRegistry({ auths = [] }: ImageRequest, reference: string): Promise<Brought> {
+    const pull = async (auth: Credentials | undefined) => ({
+      image: await this.deps.runtime.pullImage(reference, auth && { username: auth.username, password: auth.password }),
+      allowed: auth && fingerprintsOf(auth),
+    });
+    if (auths.length <= 1) return pull(auths[0]);
     const failures = new Set<string>();
     for (const auth of auths) {
       try {
-        return await runtime.pullImage(reference, auth);
+        return await pull(auth);
       } catch (error) {
         failures.add(errorText(error));
       }
@@ -249,25 +268,26 @@ export class ImageManager {
     throw new RuntimeError('ERR_IMAGE_PULL', failures.size === 1 ? texts : `[${texts}]`);
   }
 
-  /** The image from a peer; undefined when none has it or the transfer failed: then the registry is asked. */
-  private async fromPeer(reference: string): Promise<Image | undefined> {
+  /** The image from a peer; undefined when none has it for these credentials, or the transfer failed: then the registry is asked. */
+  private async fromPeer({ auths }: ImageRequest, reference: string): Promise<Brought | undefined> {
     const { peers, runtime, log } = this.deps;
     if (!peers) return undefined;
     try {
       const source = await peers.find(normalizeReference(reference));
-      if (!source) return undefined;
+      if (!source || !allows(source.allowed, auths)) return undefined;
+      const brought = (image: Image | undefined) =>
+        !image || image.foreign ? undefined : { image, allowed: source.allowed };
       let id = source.id;
       if (!(await runtime.imageStatus(id))) {
         const names = await runtime.loadImage(await peers.open(source));
         const image = await runtime.imageStatus(reference);
-        if (image) return image.foreign ? undefined : image;
+        if (image) return brought(image);
         // Another kind of engine may call it differently.
         if (!(await runtime.imageStatus(id))) id = names[0] ?? id;
       }
       // An archive does not bring a digest's name, and the same image may be here by another one.
       await runtime.nameImage(id, reference);
-      const image = await runtime.imageStatus(reference);
-      return image?.foreign ? undefined : image;
+      return brought(await runtime.imageStatus(reference));
     } catch (error) {
       log.warn('failed to fetch an image from a peer', { reference, error: errorText(error) });
       return undefined;

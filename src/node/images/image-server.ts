@@ -2,19 +2,22 @@
  * Gives this node's images to its peers: two read-only request handlers for the node's HTTPS server, which has
  * authenticated the caller as a node of the cluster before it calls here.
  *
- *   GET /skein/images?ref=R       200 {"id","sizeBytes"} or 404, also when it is not for `&platform=`
+ *   GET /skein/images?ref=R       200 {"id","sizeBytes","allowed"} or 404, also when it is not for `&platform=`
  *   GET /skein/images/blob?ref=R  200 and a `docker save` archive, 404, or 503 while too many are being sent
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { errorText, type Logger } from '../../base/log.js';
 import { BLOB_PATH, STATUS_PATH, type ImageStatus } from './peer-images.js';
+import type { Allowed } from './pull-records.js';
 import { parseReference } from './reference.js';
 import type { Runtime } from '../runtime/runtime.js';
 
 export interface ImageServerOptions {
   /** Archives sent at the same time; 4 unless told. Each costs the engine a process worth of compression and disk. */
   readonly maxStreams?: number;
+  /** Whose credentials let a pod use an image; the peer goes by the same. Everyone unless told. */
+  readonly allowed?: (id: string, reference: string) => Promise<Allowed>;
 }
 
 type ImageSource = Pick<Runtime, 'imageStatus' | 'saveImage'>;
@@ -26,7 +29,7 @@ export class ImageServer {
   constructor(
     private readonly runtime: ImageSource,
     private readonly log: Logger,
-    options: ImageServerOptions = {},
+    private readonly options: ImageServerOptions = {},
   ) {
     this.maxStreams = options.maxStreams ?? 4;
   }
@@ -62,7 +65,11 @@ export class ImageServer {
       refuse(response, 404, image ? `the image is for ${image.platform}` : 'no such image');
       return;
     }
-    const status: ImageStatus = { id: image.id, sizeBytes: image.sizeBytes };
+    const status: ImageStatus = {
+      id: image.id,
+      sizeBytes: image.sizeBytes,
+      allowed: await this.options.allowed?.(image.id, reference),
+    };
     response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(status));
   }
 

@@ -6,6 +6,7 @@ import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isRecord } from '../../base/is-record.js';
 import type { Image } from '../runtime/runtime.js';
+import { PullRecords } from './pull-records.js';
 
 /** `archive`: imported, or received from a peer. `unknown`: recorded by a release that kept no origins. */
 export type ImageOrigin = 'registry' | 'archive' | 'unknown';
@@ -21,11 +22,14 @@ export const isInRegistry = (origin: ImageOrigin, image: Pick<Image, 'digests' |
   origin === 'registry' || (image.digests.length > 0 && !image.hasLocalDigests && origin === 'unknown');
 
 export class ManagedImages {
+  readonly pulls: PullRecords;
   private known: Promise<Map<string, ImageOrigin>> | undefined;
   private writing: Promise<void> = Promise.resolve();
 
   /** `directory` is the node's data directory. */
-  constructor(private readonly directory: string) {}
+  constructor(private readonly directory: string) {
+    this.pulls = new PullRecords(join(directory, 'image-pulls.json'));
+  }
 
   /** Undefined for an image that is not managed. */
   async originOf(id: string): Promise<ImageOrigin | undefined> {
@@ -44,6 +48,7 @@ export class ManagedImages {
   async forget(id: string): Promise<void> {
     const images = await this.images();
     if (images.delete(id)) await this.write(images);
+    await this.pulls.forget(id);
   }
 
   private images(): Promise<Map<string, ImageOrigin>> {

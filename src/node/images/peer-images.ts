@@ -9,12 +9,15 @@ import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Random } from '../../base/random.js';
+import type { Allowed } from './pull-records.js';
 
 /** An image that at least one peer has. */
 export interface PeerImage {
   readonly reference: string;
   readonly id: string;
   readonly sizeBytes: number;
+  /** Whose credentials let a pod use it. */
+  readonly allowed?: Allowed;
   /** The peers that have it, in the order to ask them. */
   readonly peers: readonly string[];
 }
@@ -60,8 +63,17 @@ export class HttpPeerImages implements PeerImages {
     const holders = answers.filter((answer) => answer !== undefined);
     const first = holders[0];
     if (!first) return undefined;
-    const peers = holders.filter((holder) => holder.id === first.id).map((holder) => holder.peer);
-    return { reference, id: first.id, sizeBytes: first.sizeBytes, peers };
+    const same = holders.filter((holder) => holder.id === first.id);
+    const allowed = same.every((holder) => holder.allowed)
+      ? { allowed: same.flatMap((holder) => holder.allowed ?? []) }
+      : {};
+    return {
+      reference,
+      id: first.id,
+      sizeBytes: first.sizeBytes,
+      peers: same.map((holder) => holder.peer),
+      ...allowed,
+    };
   }
 
   async open(source: PeerImage): Promise<Readable> {
@@ -124,13 +136,15 @@ function within(response: IncomingMessage, clock: Clock, firstMs = NEXT_BYTE_MS)
 export interface ImageStatus {
   readonly id: string;
   readonly sizeBytes: number;
+  readonly allowed?: Allowed;
 }
 
 function decodeStatus(text: string): ImageStatus | undefined {
   const value: unknown = JSON.parse(text);
   if (typeof value !== 'object' || value === null || !('id' in value) || !('sizeBytes' in value)) return undefined;
+  const allowed = 'allowed' in value && Array.isArray(value.allowed) ? value.allowed.map(String) : undefined;
   return typeof value.id === 'string' && typeof value.sizeBytes === 'number'
-    ? { id: value.id, sizeBytes: value.sizeBytes }
+    ? { id: value.id, sizeBytes: value.sizeBytes, allowed }
     : undefined;
 }
 

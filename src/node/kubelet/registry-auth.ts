@@ -9,6 +9,7 @@ import { parseReference } from '../images/reference.js';
 export interface RegistryAuth {
   readonly username: string;
   readonly password: string;
+  readonly secretUid?: string;
 }
 
 const DOCKER_HUB = 'docker.io';
@@ -31,7 +32,9 @@ export function registryAuths(secrets: readonly Secret[], reference: string): Re
     Object.entries(entriesOf(secret)).flatMap(([key, entry]) => {
       const place = placeOf(key);
       const auth = authOf(entry);
-      return place && auth ? [{ place, auth }] : [];
+      return place && auth
+        ? [{ place, auth: { ...auth, ...(secret.metadata.uid ? { secretUid: secret.metadata.uid } : {}) } }]
+        : [];
     }),
   );
   const matching = found.filter(({ place }) => image && matches(place, image));

@@ -1,6 +1,7 @@
 /** What the processes of a container use, from the files of its control groups (version 1 or 2): no engine is asked. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readPressures, type Pressures } from './pressure.js';
 
 /** Of one disk. */
 export interface DiskUse {
@@ -29,6 +30,8 @@ export interface CgroupUse {
   readonly swapBytes: number;
   readonly disks: readonly DiskUse[];
   readonly processes: number;
+  /** Only on cgroup v2. */
+  readonly pressures?: Pressures;
 }
 
 const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
@@ -112,6 +115,7 @@ async function readV2(folder: string, id: string, nameOf: (numbers: string) => s
     cacheBytes: ofMemory('file'),
     swapBytes: Number(swap),
     disks: disksOf(io, nameOf),
+    pressures: await readPressures((resource) => join(folder, `${resource}.pressure`)),
     processes: Number(pids),
   };
 }

@@ -17,6 +17,7 @@ import { namespaceLifecycle } from './namespace-lifecycle.js';
 import { nodeRestriction } from './node-restriction.js';
 import { rbacEscalation } from './rbac-escalation.js';
 import { serviceAccountAdmission, serviceAccountWarnings } from './service-account.js';
+import { podNode } from './pod-node.js';
 import { podSecurity } from './pod-security/plugin.js';
 import { priorityAdmission } from './priority.js';
 import { resourceClaimAdmission } from './resource-claims.js';
@@ -73,6 +74,7 @@ export function createDefaultAdmission(
     persistentVolumeClaimResize,
     ownVolumeAttributes,
     runtimeClass,
+    podNode,
     certificateRequestAdmission,
     defaultIngressClass,
     ...more,

@@ -1,6 +1,6 @@
 /**
  * LimitRanger: fills in what containers leave out, and refuses pods and claims outside of the limits of the namespace's
- * LimitRanges. Limits are checked when a pod is created, and whenever a claim changes.
+ * LimitRanges. Limits are checked when a pod is created or resized, and whenever a claim changes.
  */
 import { forbidden } from '../../api/errors.js';
 import { Quantity } from '../../api/quantity.js';
@@ -20,13 +20,14 @@ export const limitRanger: AdmissionPlugin = {
   name: 'LimitRanger',
 
   handles({ operation, group, resource, subresource, oldObject }) {
+    if (group === '' && resource === 'pods' && subresource === 'resize') return true;
     if (group !== '' || subresource !== '' || oldObject?.metadata.deletionTimestamp !== undefined) return false;
     if (resource === 'pods') return operation === 'CREATE';
     return resource === 'persistentvolumeclaims' && operation !== 'DELETE';
   },
 
   admit(attributes, lookups) {
-    if (!isPod(attributes)) return;
+    if (!isPod(attributes) || attributes.operation !== 'CREATE') return;
     for (const range of rangesOf(attributes, lookups)) fillIn(attributes.object as Pod, range);
   },
 

@@ -7,6 +7,7 @@
  * once the controller has filled in its status.
  */
 import { forbidden } from '../../api/errors.js';
+import { hasPodLevelResources } from '../../api/node-features.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Quantity } from '../../api/quantity.js';
 import { addTo, amountsOf, describeAmounts, increase, sortedNames, toQuantityMap } from '../../api/quota/amounts.js';
@@ -32,7 +33,7 @@ function specifiedNames(resources: { requests?: object; limits?: object } | unde
 /** `must specify limits.cpu for: a,b; …`; undefined when every container does. */
 function unspecified(pod: Pod, limited: Iterable<string>): string | undefined {
   const required = [...limited].filter((name) => MUST_BE_SPECIFIED.has(name));
-  if (required.length === 0) return undefined;
+  if (required.length === 0 || hasPodLevelResources(pod.spec)) return undefined;
   const missing = new Map<string, Set<string>>();
   for (const { name: container, resources } of [...(pod.spec?.containers ?? []), ...(pod.spec?.initContainers ?? [])]) {
     const specified = specifiedNames(resources);
@@ -59,6 +60,7 @@ export class ResourceQuotaAdmission implements AdmissionPlugin {
   private pending: { readonly attributes: AdmissionAttributes; readonly charges: readonly Charge[] } | undefined;
 
   handles({ operation, group, resource, subresource, namespace }: AdmissionAttributes): boolean {
+    if (group === '' && resource === 'pods' && subresource === 'resize') return true;
     if (namespace === '' || subresource !== '') return false;
     if (operation === 'CREATE') return true;
     return operation === 'UPDATE' && group === '' && (resource === 'services' || resource === 'persistentvolumeclaims');

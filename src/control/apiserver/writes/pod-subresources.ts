@@ -86,6 +86,7 @@ export function bindPod(context: WriteContext): Outcome {
     ...pod,
     metadata: {
       ...pod.metadata,
+      ...(binding.metadata?.labels ? { labels: { ...pod.metadata?.labels, ...binding.metadata.labels } } : {}),
       ...(binding.metadata?.annotations
         ? { annotations: { ...pod.metadata?.annotations, ...binding.metadata.annotations } }
         : {}),

@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf, type KubeObject } from '../../../api/object.js';
+import { heldSpec } from '../../../api/quota/held-resources.js';
 import { groupResourceOf, PODS, type ResourceRef } from '../../../api/resource.js';
 import type { Pod, ResourceQuota } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -117,6 +118,10 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
 
 const hasEnded = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
+/** A resize is asked for, or has come further. */
+const isResized = (pod: Pod, previous: Pod) =>
+  pod.metadata.generation !== previous.metadata.generation || heldSpec(previous) !== previous.spec;
+
 /** Whether quotas may count the object differently now. Cheap: asked for every change of every object. */
 function changesUsage({ group, resource }: ResourceRef, object: KubeObject, previous: KubeObject): boolean {
   if (group !== '') return false;
@@ -124,7 +129,7 @@ function changesUsage({ group, resource }: ResourceRef, object: KubeObject, prev
     case 'pods':
       if (hasEnded(object as Pod) !== hasEnded(previous as Pod)) return true;
       if (object.metadata.deletionTimestamp !== previous.metadata.deletionTimestamp) return true;
-      return deadlineOf(object) !== deadlineOf(previous);
+      return deadlineOf(object) !== deadlineOf(previous) || isResized(object as Pod, previous as Pod);
     case 'services':
     case 'persistentvolumeclaims':
       return !isDeepStrictEqual(object.spec, previous.spec) || !isDeepStrictEqual(object.status, previous.status);

@@ -1,5 +1,6 @@
 import type { Filter } from './filter.js';
 import { nodeAffinity } from './node-affinity.js';
+import { nodeFeatures } from './node-features.js';
 import { nodeName } from './node-name.js';
 import { nodePorts } from './node-ports.js';
 import { nodeResources } from './node-resources.js';
@@ -14,6 +15,7 @@ export const DEFAULT_FILTERS: readonly Filter[] = [
   nodeName,
   taintToleration,
   nodeAffinity,
+  nodeFeatures,
   nodePorts,
   nodeResources,
   topologySpread,

@@ -11,7 +11,7 @@ import { RegistryError } from '../../../api/registry/errors.js';
 import { parseRegistryPath, REGISTRY_ROOT } from '../../../api/registry/paths.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Random } from '../../../base/random.js';
-import type { Credentials } from '../image-manager.js';
+import type { Credentials } from '../pull-records.js';
 import { headersOf, type RegistryReader } from './reader.js';
 
 export class LoopbackRegistry {

@@ -59,12 +59,31 @@ type Column = readonly [
 ];
 
 const limitOf = ({ pod, container }: Measured, resource: 'cpu' | 'memory') =>
-  podContainers(pod).find(({ spec }) => spec.name === container.name)?.spec.resources?.limits?.[resource];
+  podContainers(pod).find(({ spec }) => spec.name === container.name)?.spec.resources?.limits?.[resource] ??
+  pod.spec?.resources?.limits?.[resource];
 
 const CPU_PERIOD_US = 100_000;
 const periodOf = (one: Measured) => (limitOf(one, 'cpu') === undefined ? undefined : CPU_PERIOD_US);
 
+const PRESSURES = (['cpu', 'memory', 'io'] as const).flatMap((resource) =>
+  (
+    [
+      ['stalled', 'full', 'all'],
+      ['waiting', 'some', 'some'],
+    ] as const
+  ).map(([name, kind, who]): Column => [
+    `container_pressure_${resource}_${name}_seconds_total`,
+    'counter',
+    `Time that ${who} of its processes waited for ${resource}`,
+    ({ use }) => {
+      const microseconds = use.pressures?.[resource]?.[kind].total;
+      return microseconds === undefined ? undefined : microseconds / 1e6;
+    },
+  ]),
+);
+
 const COLUMNS: readonly Column[] = [
+  ...PRESSURES,
   ['container_cpu_cfs_periods_total', 'counter', 'Elapsed enforcement periods', ({ use }) => use.periods],
   ['container_cpu_cfs_throttled_periods_total', 'counter', 'Throttled periods', ({ use }) => use.throttledPeriods],
   ['container_cpu_cfs_throttled_seconds_total', 'counter', 'Time throttled', ({ use }) => use.throttledSeconds],

@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../host/command.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import type { Container, Runtime } from '../../runtime/runtime.js';
+import type { Container, ContainerDiskUse, Runtime } from '../../runtime/runtime.js';
 import { localVolumePath } from '../../volumes/pod-volumes.js';
 import { readFileSystem, type FileSystemStats } from './node-stats.js';
 
 export interface PodDiskStats {
   readonly atMs: number;
   /** By container id. */
-  readonly containers: ReadonlyMap<string, { readonly writtenBytes: number; readonly logBytes: number }>;
+  readonly containers: ReadonlyMap<string, ContainerDiskUse>;
   /** Volumes in the pod's directory, by name. */
   readonly volumes: ReadonlyMap<string, FileSystemStats>;
 }
@@ -59,9 +59,9 @@ export class PodDiskCache {
       if (running.length === 0 || (before && Math.abs(clock.nowMs() - before.atMs) < FRESH_MS)) continue;
       // What cannot be counted is left out: the pod may have gone meanwhile.
       const volumes = await this.countVolumes(pod).catch(() => new Map<string, FileSystemStats>());
-      const containers = new Map<string, { writtenBytes: number; logBytes: number }>();
+      const containers = new Map<string, ContainerDiskUse>();
       for (const { id } of running) {
-        const use = await runtime.diskUse(id).catch(() => undefined);
+        const use = await runtime.diskUse(id, true).catch(() => undefined);
         if (use) containers.set(id, use);
       }
       this.known.set(pod.metadata.uid ?? '', { atMs: clock.nowMs(), containers, volumes });

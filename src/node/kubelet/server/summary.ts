@@ -1,5 +1,6 @@
 /** `/stats/summary` (stats/v1alpha1): what the node, its pods and their volumes use. A figure that cannot be measured is left out. */
 import { totalmem } from 'node:os';
+import { basename, dirname, join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
 import { rfc3339, type Clock } from '../../../base/clock.js';
 import { launchedCommand } from '../../../host/launcher.js';
@@ -7,6 +8,7 @@ import { parseQuantity } from '../../../api/quantity.js';
 import { claimNameOf } from '../../../api/storage/claims.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { readCgroup, readInterfaces } from '../../runtime/cgroup-use.js';
+import { readPressures, type Pressures } from '../../runtime/pressure.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
 import type { VolumeUse } from '../../volumes/pool/volume-pool.js';
 import { newestSandbox, podContainers } from '../pod-model.js';
@@ -14,6 +16,7 @@ import { readMachineUse } from './machine-use.js';
 import { readFileSystem, readNodeStats, type FileSystemStats } from './node-stats.js';
 import { PodDiskCache, type RunningPod } from './pod-disk-stats.js';
 import type { PodView } from './pod-view.js';
+import { RuntimeDaemons } from './runtime-use.js';
 
 /** How full the volume of a claim is; undefined when it is not on this node. */
 export type VolumeUseOf = (namespace: string, claim: string) => VolumeUse | undefined;
@@ -30,6 +33,8 @@ export interface SummaryDeps {
 
 /** Of a container, or of several added up. The optional figures need its cgroup. */
 interface Usage {
+  /** The cgroup's path. */
+  readonly id?: string;
   readonly cpuNanoseconds: number;
   readonly nanoCores: number;
   readonly workingSetBytes: number;
@@ -39,6 +44,7 @@ interface Usage {
   readonly majorPageFaults?: number | undefined;
   readonly swapBytes?: number | undefined;
   readonly processes?: number | undefined;
+  readonly pressures?: Pressures | undefined;
 }
 
 interface MeasuredPod {
@@ -60,14 +66,17 @@ const MIN_RATE_MS = 1_000;
 const DISK_WAIT_MS = 2_000;
 const NODE = 'node';
 const AGENT = 'agent';
+const RUNTIME = 'runtime';
 
 export class StatsSummary {
   private readonly disks: PodDiskCache;
+  private readonly daemons: RuntimeDaemons;
   /** The previous CPU reading, by container id. */
   private readonly samples = new Map<string, { atMs: number; nanoseconds: number; nanoCores: number }>();
 
   constructor(private readonly deps: SummaryDeps) {
     this.disks = new PodDiskCache({ ...deps, command: launchedCommand });
+    this.daemons = new RuntimeDaemons(deps.runtime.name);
   }
 
   /** `onlyCpuAndMemory` leaves out what costs more to measure, for clients that ask often. */
@@ -78,7 +87,7 @@ export class StatsSummary {
       const containers = this.observed(pod)?.containers ?? [];
       return { pod, containers: containers.filter(({ state }) => state === 'running') };
     });
-    const ids = new Set([NODE, AGENT, ...running.flatMap(({ containers }) => containers.map(({ id }) => id))]);
+    const ids = new Set([NODE, AGENT, RUNTIME, ...running.flatMap(({ containers }) => containers.map(({ id }) => id))]);
     for (const id of this.samples.keys()) if (!ids.has(id)) this.samples.delete(id);
     if (isFull) await waitAtMost(clock, DISK_WAIT_MS, this.disks.refresh(running));
     const nodeFs = isFull && root !== undefined ? await readFileSystem(root) : undefined;
@@ -152,9 +161,14 @@ export class StatsSummary {
           usageBytes: machine.memoryBytes,
         }
       : ofPods;
-    const { cpu, memory } = figures(whole, time, undefined);
+    const pressures = await readPressures((resource) => `/proc/pressure/${resource}`);
+    const { cpu, memory, io } = figures({ ...whole, pressures }, time, undefined);
     const startTime = stats && rfc3339(bootedAtMs);
-    const systemContainers = [this.agentStats(time), { name: 'pods', startTime, ...figures(ofPods, time, totalmem()) }];
+    const systemContainers = [
+      this.agentStats(time),
+      ...(await this.runtimeStats(time, bootedAtMs)),
+      { name: 'pods', startTime, ...figures(ofPods, time, totalmem()) },
+    ];
     const basic = {
       nodeName: this.deps.nodeName,
       systemContainers,
@@ -165,6 +179,7 @@ export class StatsSummary {
     if (!isFull) return basic;
     return {
       ...basic,
+      io,
       network: await networkStats(process.pid, time),
       fs: nodeFs && { time, ...nodeFs },
       runtime: imageFs && { imageFs: { time, ...imageFs }, containerFs: { time, ...imageFs } },
@@ -191,16 +206,24 @@ export class StatsSummary {
     return { name: 'kubelet', startTime: rfc3339(startedAtMs), ...figures(usage, time, undefined) };
   }
 
+  private async runtimeStats(time: string, bootedAtMs: number): Promise<object[]> {
+    const use = await this.daemons.read();
+    if (!use) return [];
+    const startedAtMs = bootedAtMs + use.startedAfterMs;
+    const nanoCores = this.rate(RUNTIME, use.cpuNanoseconds, startedAtMs);
+    const usage = { ...use, nanoCores, workingSetBytes: use.rssBytes, usageBytes: use.rssBytes };
+    return [{ name: RUNTIME, startTime: rfc3339(startedAtMs), ...figures(usage, time, undefined) }];
+  }
+
   private async podStats({ pod, containers }: MeasuredPod, reading: Reading) {
     const { time, isFull, nodeFs, imageFs } = reading;
     const { name, namespace, uid } = pod.metadata;
     const disk = isFull ? this.disks.get(pod) : undefined;
-    const onDisk = (fs: FileSystemStats | undefined, usedBytes: number | undefined) =>
-      disk && usedBytes !== undefined
-        ? { time: rfc3339(disk.atMs), ...fs, usedBytes, inodesUsed: undefined }
-        : undefined;
+    const onDisk = (fs: FileSystemStats | undefined, usedBytes: number | undefined, inodesUsed: number | undefined) =>
+      disk && usedBytes !== undefined ? { time: rfc3339(disk.atMs), ...fs, usedBytes, inodesUsed } : undefined;
     const limits = containers.map(({ container }) => memoryLimitOf(pod, container.name));
-    const whole = total(containers.map(({ usage }) => usage));
+    const whole = { ...total(containers.map(({ usage }) => usage)), pressures: await podPressures(containers) };
+    const useOf = ({ id }: Container) => disk?.containers.get(id);
     const basic = {
       podRef: { name, namespace, uid },
       startTime: pod.status?.startTime,
@@ -208,10 +231,10 @@ export class StatsSummary {
         name: container.name,
         startTime: rfc3339(container.startedAtMs),
         ...figures(usage, time, limits[index]),
-        rootfs: onDisk(imageFs, disk?.containers.get(container.id)?.writtenBytes),
-        logs: onDisk(nodeFs, disk?.containers.get(container.id)?.logBytes),
+        rootfs: onDisk(imageFs, useOf(container)?.writtenBytes, useOf(container)?.writtenInodes),
+        logs: onDisk(nodeFs, useOf(container)?.logBytes, useOf(container)?.logInodes),
       })),
-      ...figures(whole, time, sumOfAll(limits)),
+      ...figures(whole, time, bytesOf(pod.spec?.resources?.limits?.['memory']) ?? sumOfAll(limits)),
     };
     if (!isFull) return basic;
     const observed = this.observed(pod);
@@ -222,11 +245,15 @@ export class StatsSummary {
       ...[...(disk?.containers.values() ?? [])].map(({ writtenBytes, logBytes }) => writtenBytes + logBytes),
       ...notInMemory.map((volume) => disk?.volumes.get(volume.name)?.usedBytes ?? 0),
     ]);
+    const ephemeralInodes = sumOfAll([
+      ...[...(disk?.containers.values() ?? [])].flatMap(({ writtenInodes, logInodes }) => [writtenInodes, logInodes]),
+      ...notInMemory.map((volume) => disk?.volumes.get(volume.name)?.inodesUsed ?? 0),
+    ]);
     return {
       ...basic,
       network: sandbox && !sandbox.hostNetwork && sandbox.pid > 0 ? await networkStats(sandbox.pid, time) : undefined,
       volume: volumes.length > 0 ? volumes : undefined,
-      'ephemeral-storage': onDisk(nodeFs, ephemeralBytes),
+      'ephemeral-storage': onDisk(nodeFs, ephemeralBytes, ephemeralInodes),
       process_stats: whole.processes === undefined ? undefined : { process_count: whole.processes },
     };
   }
@@ -252,7 +279,7 @@ const sumOfAll = (values: readonly (number | undefined)[]): number | undefined =
   values.length > 0 && values.every((value) => value !== undefined) ? sum(values) : undefined;
 
 function total(usages: readonly Usage[]): Usage {
-  const of = (name: keyof Usage) => sumOfAll(usages.map((usage) => usage[name]));
+  const of = (name: Exclude<keyof Usage, 'id' | 'pressures'>) => sumOfAll(usages.map((usage) => usage[name]));
   return {
     cpuNanoseconds: of('cpuNanoseconds') ?? 0,
     nanoCores: of('nanoCores') ?? 0,
@@ -266,21 +293,42 @@ function total(usages: readonly Usage[]): Usage {
   };
 }
 
+/** Times of waiting do not add up: a pod has them from its only container, or from its own cgroup. */
+async function podPressures(containers: MeasuredPod['containers']): Promise<Pressures | undefined> {
+  const { pressures, id = '' } = containers[0]?.usage ?? {};
+  const parent = dirname(id);
+  if (!pressures || !/^(?:kubepods-)?pod/.test(basename(parent)))
+    return containers.length === 1 ? pressures : undefined;
+  return readPressures((resource) => join('/sys/fs/cgroup', parent, `${resource}.pressure`));
+}
+
 /** As upstream, `availableBytes` is there only under a limit. */
 function figures(usage: Usage, time: string, limitBytes: number | undefined) {
-  const { usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults, swapBytes } = usage;
+  const { usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults, swapBytes, pressures } = usage;
   const availableBytes = limitBytes === undefined ? undefined : Math.max(0, limitBytes - workingSetBytes);
   return {
-    cpu: { time, usageNanoCores: usage.nanoCores, usageCoreNanoSeconds: usage.cpuNanoseconds },
-    memory: { time, availableBytes, usageBytes, workingSetBytes, rssBytes, pageFaults, majorPageFaults },
+    cpu: { time, usageNanoCores: usage.nanoCores, usageCoreNanoSeconds: usage.cpuNanoseconds, psi: pressures?.cpu },
+    memory: {
+      time,
+      availableBytes,
+      usageBytes,
+      workingSetBytes,
+      rssBytes,
+      pageFaults,
+      majorPageFaults,
+      psi: pressures?.memory,
+    },
+    io: pressures?.io && { time, psi: pressures.io },
     swap: swapBytes === undefined ? undefined : { time, swapUsageBytes: swapBytes },
   };
 }
 
 function memoryLimitOf(pod: Pod, container: string): number | undefined {
   const limit = podContainers(pod).find(({ spec }) => spec.name === container)?.spec.resources?.limits?.['memory'];
-  return limit === undefined ? undefined : parseQuantity(limit).value || undefined;
+  return bytesOf(limit ?? pod.spec?.resources?.limits?.['memory']);
 }
+
+const bytesOf = (limit: string | number | undefined) => parseQuantity(limit ?? 0).value || undefined;
 
 const claimFigures = ({ availableBytes, capacityBytes, usedBytes, inodes }: VolumeUse) => ({
   availableBytes,

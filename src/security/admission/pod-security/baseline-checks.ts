@@ -1,5 +1,5 @@
 /** The controls of the Baseline profile (Kubernetes documentation, "Pod Security Standards"). Pure. */
-import { named, plural, quoted, setters, those, type Check, type Subject } from './subject.js';
+import { named, plural, quoted, setters, those, unlessInUserNamespace, type Check, type Subject } from './subject.js';
 
 const hostNamespaces: Check = ({ spec }) => {
   const set = (['hostNetwork', 'hostPID', 'hostIPC'] as const).filter((name) => spec[name] === true);
@@ -24,6 +24,21 @@ const hostPorts: Check = (subject) => {
   const list = [...ports].map(String).toSorted().join(', ');
   const detail = `${named(bad)} ${plural('uses', 'use', bad.length)} ${plural('hostPort', 'hostPorts', ports.size)} ${list}`;
   return { reason: 'hostPort', detail };
+};
+
+/** The kubelet would send the request from the node, to any address. */
+const hostProbes: Check = (subject) => {
+  const hosts = new Set<string>();
+  const bad = those(subject, ({ livenessProbe, readinessProbe, startupProbe, lifecycle }) => {
+    const handlers = [livenessProbe, readinessProbe, startupProbe, lifecycle?.postStart, lifecycle?.preStop];
+    const own = handlers.flatMap((one) => [one?.httpGet?.host, one?.tcpSocket?.host]).flatMap((host) => host || []);
+    for (const host of own) hosts.add(host);
+    return own.length > 0;
+  });
+  if (bad.length === 0) return undefined;
+  const what = plural('probe or lifecycle host', 'probe or lifecycle hosts', hosts.size);
+  const detail = `${named(bad.toSorted())} ${plural('uses', 'use', bad.length)} ${what} ${quoted([...hosts].toSorted())}`;
+  return { reason: 'probe or lifecycle host', detail };
 };
 
 const privileged: Check = (subject) => {
@@ -60,7 +75,7 @@ const capabilities: Check = (subject) => {
   return { reason: 'non-default capabilities', detail };
 };
 
-const procMount: Check = (subject) => {
+export const procMount: Check = (subject) => {
   const types = new Set<string>();
   const bad = those(subject, ({ securityContext }) => {
     const type = securityContext?.procMount;
@@ -217,8 +232,15 @@ export const BASELINE: readonly VersionedCheck[] = [
   { id: 'hostNamespaces', versions: [[0, hostNamespaces]] },
   { id: 'hostPathVolumes', versions: [[0, hostPathVolumes]] },
   { id: 'hostPorts', versions: [[0, hostPorts]] },
+  { id: 'hostProbesAndHostLifecycle', versions: [[34, hostProbes]] },
   { id: 'privileged', versions: [[0, privileged]] },
-  { id: 'procMount', versions: [[0, procMount]] },
+  {
+    id: 'procMount',
+    versions: [
+      [0, procMount],
+      [35, unlessInUserNamespace(procMount)],
+    ],
+  },
   {
     id: 'seLinuxOptions',
     versions: [

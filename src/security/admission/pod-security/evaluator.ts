@@ -5,7 +5,7 @@ import { RESTRICTED } from './restricted-checks.js';
 import type { Check, Finding, Subject } from './subject.js';
 
 /** The minor version whose rules are the newest here. Later ones are taken for it. */
-const LATEST_MINOR = 32;
+const LATEST_MINOR = 36;
 
 function checkAt({ versions }: VersionedCheck, minor: number): Check | undefined {
   return versions.findLast(([since]) => since <= minor)?.[1];

@@ -1,6 +1,6 @@
 /** What the Restricted profile asks for beyond Baseline (Kubernetes documentation, "Pod Security Standards"). Pure. */
-import { isAllowedSeccomp, seccompProfile, type VersionedCheck } from './baseline-checks.js';
-import { named, plural, quoted, setters, those, type Check, type Subject } from './subject.js';
+import { isAllowedSeccomp, procMount, seccompProfile, type VersionedCheck } from './baseline-checks.js';
+import { named, plural, quoted, setters, those, unlessInUserNamespace, type Check, type Subject } from './subject.js';
 
 const isWindows = ({ spec }: Subject) => spec.os?.name === 'windows';
 
@@ -113,9 +113,22 @@ export const RESTRICTED: readonly VersionedCheck[] = [
     ],
     overrides: ['capabilities_baseline'],
   },
+  { id: 'procMount_restricted', versions: [[35, procMount]], overrides: ['procMount'] },
   { id: 'restrictedVolumes', versions: [[0, restrictedVolumes]], overrides: ['hostPathVolumes'] },
-  { id: 'runAsNonRoot', versions: [[0, runAsNonRoot]] },
-  { id: 'runAsUser', versions: [[23, runAsUser]] },
+  {
+    id: 'runAsNonRoot',
+    versions: [
+      [0, runAsNonRoot],
+      [35, unlessInUserNamespace(runAsNonRoot)],
+    ],
+  },
+  {
+    id: 'runAsUser',
+    versions: [
+      [23, runAsUser],
+      [35, unlessInUserNamespace(runAsUser)],
+    ],
+  },
   {
     id: 'seccompProfile_restricted',
     versions: [

@@ -26,6 +26,12 @@ export function subjectOf(
   return { annotations: metadata?.annotations ?? {}, spec, containers };
 }
 
+/** Since 1.35, what only concerns root is allowed in a user namespace: its root is nobody on the host. */
+export const unlessInUserNamespace =
+  (check: Check): Check =>
+  (subject) =>
+    subject.spec.hostUsers === false ? undefined : check(subject);
+
 export const quoted = (values: Iterable<string>) => [...values].map((value) => JSON.stringify(value)).join(', ');
 export const plural = (one: string, more: string, count: number) => (count === 1 ? one : more);
 
