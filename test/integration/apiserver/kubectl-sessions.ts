@@ -323,7 +323,7 @@ export const DISCOVERY: readonly Step[] = [
   { run: 'explain pods --recursive', out: /\n {6}livenessProbe\t<Probe>\n/ },
   { run: 'explain pods.spec.absent', code: 1, err: 'error: field "absent" does not exist\n' },
   { run: 'cluster-info', out: /Kubernetes control plane.* is running at .*http:\/\/127\.0\.0\.1/ },
-  { run: 'version -o yaml', out: /\nserverVersion:\n[\s\S]*\n {2}gitVersion: v1\.32\.\d+[\s\S]*\n {2}minor: "32"\n/ },
+  { run: 'version -o yaml', out: /\nserverVersion:\n[\s\S]*\n {2}gitVersion: v1\.36\.\d+[\s\S]*\n {2}minor: "36"\n/ },
   { run: '__complete get de', out: /^deployments\.apps\n:4\n$/ },
   { run: '__complete get deploy w', out: /^web\n:4\n$/ },
   { run: `__complete describe svc ''`, out: /^web\nweb2\nweb3\n:4\n$/ },

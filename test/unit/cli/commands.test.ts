@@ -212,7 +212,7 @@ service/web   ClusterIP   10.96.7.7    <none>        80/TCP    0s
   });
 
   it('version shows both sides', async () => {
-    assert.match(await ok('version'), /^Client Version: v\S+\nServer Version: v1\.32\S*\n$/);
+    assert.match(await ok('version'), /^Client Version: v\S+\nServer Version: v1\.36\S*\n$/);
   });
 
   it('HttpClient follows the server: list, watch from there, conflicts, 410', async () => {
