@@ -13,6 +13,13 @@ export interface Intended {
 
 export const INTENDED: readonly Intended[] = [
   {
+    why: "CEL's `format` has no locale, a repeated key is an error, timestamps are shown in UTC, and `isInteger` goes by the value.",
+    requests:
+      /^scenario cel: evaluate ('%[efs]'\.format|\{'a': 1, 'a'|timestamp\('[^']*\+02:00'\)$|quantity\('1000m'\))/,
+    kubernetes: /^422/,
+    skein: /^422/,
+  },
+  {
     why: 'New expressions may use the list extensions of CEL since 1.35.',
     requests: /^scenario cel: .*\]\.(sort|sortBy|flatten|slice|reverse|distinct)\(|^scenario cel: .*lists\.range/,
     kubernetes: /^422/,

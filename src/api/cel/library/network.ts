@@ -152,13 +152,13 @@ const URL_PARTS = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:[^/?#@]*@)?([^/?#]*
 /** Go's `url.ParseRequestURI`: absolute, or a path that begins with a slash. */
 function parseUrl(text: string): UrlValue | undefined {
   // oxlint-disable-next-line no-control-regex
-  if (text === '' || /[\u0000-\u0020\u007f]/.test(text) || /%(?![0-9A-Fa-f]{2})/.test(text)) return undefined;
+  if (text === '' || /[\u0000-\u001f\u007f]/.test(text) || /%(?![0-9A-Fa-f]{2})/.test(text)) return undefined;
   const match = URL_PARTS.exec(text);
   if (match === null) return undefined;
   const [, scheme = '', host = '', path = '', query = ''] = match;
   if (scheme === '' ? !text.startsWith('/') : host === '' && !path.startsWith('/') && path === '') return undefined;
   const port = /:(\d*)$/.exec(host)?.[1] ?? '';
-  if (/:(?::|[^\d\]:]+)$/.test(host) || /[\\^`{}|<>"]/.test(host)) return undefined;
+  if (/:(?::|[^\d\]:]+)$/.test(host) || /[\\^`{}|<>" ]/.test(host)) return undefined;
   const hostname = host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
   return new UrlValue(text, {
     scheme: scheme.toLowerCase(),

@@ -29,12 +29,9 @@ function charAt(text: string, index: bigint): string {
 }
 
 function indexOf(text: string, part: string, offset: bigint): bigint {
-  if (isAscii(text)) {
-    if (offset < 0n || offset > BigInt(text.length)) throw outOfRange(offset);
-    return BigInt(text.indexOf(part, Number(offset)));
-  }
+  if (offset < 0n) throw outOfRange(offset);
+  if (isAscii(text)) return BigInt(text.indexOf(part, Number(offset)));
   const all = chars(text);
-  if (offset < 0n || offset > BigInt(all.length)) throw outOfRange(offset);
   const rest = all.slice(Number(offset)).join('');
   const at = rest.indexOf(part);
   return at < 0 ? -1n : offset + BigInt(chars(rest.slice(0, at)).length);
