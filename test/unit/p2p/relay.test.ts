@@ -67,6 +67,7 @@ describe('peers that cannot dial each other', function () {
     const hubs = [await start('hub-1'), await start('hub-2')];
     const [a, b] = [await start('a', hubs), await start('b', hubs)];
     await echo(a, b, randomBytes(6 * 1024 * 1024));
+    await wait(() => relayOf(a, b) !== undefined, 'relayed');
     const used = hubs.find(({ self }) => self.id === relayOf(a, b));
     const spare = hubs.find((hub) => hub !== used);
     assert.ok(used && spare);
