@@ -88,6 +88,8 @@ export class PathManager {
   private hasWireguard = false;
   private checkedMs = -Infinity;
   private announcement: Announcement | undefined;
+  /** Probes can be sent. */
+  private isActive = false;
   private problem: string | undefined;
   private cancels: Cancel[] = [];
 
@@ -212,6 +214,7 @@ export class PathManager {
         problem ??= `cannot listen for probes: ${errorText(error)}`;
       });
     }
+    this.isActive = true;
     // Only now, so that whoever hears of it finds the probes answered.
     mesh.setAttribute('tunnel', this.announcement);
     for (const remote of remotes) {
@@ -229,6 +232,7 @@ export class PathManager {
   private listen(): void {
     const { clock, mesh, wake } = this.deps;
     const tick = () => {
+      if (!this.isActive) return;
       this.prober.tick();
       for (const remote of this.remotes.byName.values()) this.tunnels.advance(remote);
     };

@@ -110,7 +110,9 @@ export class Pair {
       for (const path of paths) wanted.add(path);
       // Relays take turns, so only those that have answered can make the next kind unnecessary.
       const telling = paths.filter((path) => !isRelay(path) || this.rttMs(path) !== undefined);
-      leastMissed = Math.min(leastMissed, ...telling.map((path) => this.missed(path)));
+      // After a start the other agent needs a moment to learn this one's key, and a healthy link should start no tunnel.
+      const patience = kind === 'direct' && this.rttMs(kind) === undefined ? 2 : 1;
+      leastMissed = Math.min(leastMissed, ...telling.map((path) => this.missed(path) / patience));
     }
     for (const path of this.health.keys()) if (!wanted.has(path)) this.health.delete(path);
     return [...wanted].filter((path) => {
