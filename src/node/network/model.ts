@@ -75,8 +75,8 @@ export interface Peer {
   readonly route?: Route | null;
   /** No agent registered it, so none will announce anything. */
   readonly isForeign?: boolean;
-  /** VXLAN to it is being probed, whatever its route. */
-  readonly probesVxlan?: boolean;
+  /** It stays a peer of the VXLAN device whatever its route: that path is being probed, or was in use until a moment ago. */
+  readonly keepsVxlan?: boolean;
 }
 
 export type Routed = Peer & { readonly route: Route };

@@ -101,7 +101,7 @@ export function planNetwork(
   const takesVxlan = ({ route, podCIDR6 }: Routed) =>
     route.carrier === 'vxlan' || (route.carrier === 'direct' && withIpv6 && podCIDR6 !== undefined);
   const nextHops = new Set(routed.filter(takesVxlan).map(({ name, route }) => route.relay?.name ?? name));
-  const behind = (peers ?? []).filter(({ name, probesVxlan }) => nextHops.has(name) || probesVxlan === true);
+  const behind = (peers ?? []).filter(({ name, keepsVxlan }) => nextHops.has(name) || keepsVxlan === true);
   const tunnels = [self.devices?.wireguard, self.devices?.stream].filter((name) => name !== undefined);
   // Without this route, packets for a tunnel that is gone or not yet there would follow the default route in clear text.
   const guarded =

@@ -74,8 +74,9 @@ export class Reconciler {
     const refused = await kernel.execute(plan);
     const uplink = uplinkOf(observed.links, self.own);
     const podMtu = mtusOf(settings, uplink, withIpv6).pod;
-    if (!known) await this.otherBackend.admit('iptables', settings.clusterCidr, self.podCIDR);
+
     const hasIpv6 = await this.applyIpv6(self, plan.ipv6, podMtu, !known);
+    if (!known) await this.otherBackend.admit('iptables', settings.clusterCidr, self.podCIDR);
     const retry = routing !== undefined && (await paths?.activate(self, routing)) === true;
     const needsClamp = routing?.peers.some(({ route }) => (route?.mtu ?? podMtu) < podMtu) ?? false;
     if (needsClamp && (!known || !this.isClamping)) await this.clampMss(self, hasIpv6);

@@ -11,6 +11,7 @@ import type { Command } from '../../../host/command.js';
 import {
   CARRIERS,
   IPV6_MIN_MTU,
+  macOf,
   type Carrier,
   type NetworkSettings,
   type Observed,
@@ -68,6 +69,8 @@ export interface Routing {
   readonly hasChangedLinks: boolean;
 }
 
+/** How long VXLAN to a node is kept after their path has moved into a tunnel. */
+const VXLAN_LINGER_MS = 5_000;
 const KEY_FILE = 'wireguard.key';
 /** How often a machine without WireGuard looks whether it has been installed. */
 const INSTALL_CHECK_MS = 25_000;
@@ -83,6 +86,7 @@ export class PathManager {
   private readonly routing: ProbeRouting;
   private readonly tunnels: Tunnels;
   private readonly demands = new WeakMap<Remote, string>();
+  private readonly lastClearMs = new WeakMap<Remote, number>();
   private readonly statuses = new WeakMap<Remote, PathStatus>();
   private mtus: Mtus | undefined;
   private hasWireguard = false;
@@ -194,7 +198,7 @@ export class PathManager {
     const routed = remotes.map((remote) => ({
       ...remote.peer,
       route: routeOf(remote, this.remotes.byName) ?? null,
-      probesVxlan: needsVxlan(remote),
+      keepsVxlan: this.hasJustLeftVxlan(remote, observed) || needsVxlan(remote),
     }));
     const mtu = Math.max(IPV6_MIN_MTU, mtus.wireguard);
     const hasChangedLinks = await this.tunnels.apply({ remotes, peers: routed, links, podCIDR, mtu, around });
@@ -209,7 +213,7 @@ export class PathManager {
     let { problem } = this.tunnels;
     if (this.routing.isUsable) {
       const direct = remotes.filter(({ link }) => link !== 'none').map(({ peer }) => peer);
-      await this.routing.ensureRoutes({ direct, vxlan: peers.filter(({ probesVxlan }) => probesVxlan), devices });
+      await this.routing.ensureRoutes({ direct, vxlan: peers.filter(({ keepsVxlan }) => keepsVxlan), devices });
       await this.listenAt(podCIDR, devices).catch((error: unknown) => {
         problem ??= `cannot listen for probes: ${errorText(error)}`;
       });
@@ -274,6 +278,14 @@ export class PathManager {
     return Math.min(wireguard, announcementOf(remote)?.mtu ?? wireguard);
   }
 
+  /** The other node still sends by VXLAN until it has followed, and so does this one's IPv6 until its routes have. */
+  private hasJustLeftVxlan(remote: Remote, { forwarding }: Observed): boolean {
+    const { pair, peer } = remote;
+    const isClear = pair.current === 'direct' || pair.current === 'vxlan';
+    if (isClear || pair.terms.strict || !forwarding.has(macOf(peer.address))) return false;
+    return this.deps.clock.monotonicMs() - (this.lastClearMs.get(remote) ?? -Infinity) < VXLAN_LINGER_MS;
+  }
+
   /** What the kernel has to be told about a node. */
   private demandOf(remote: Remote): string {
     const route = routeOf(remote, this.remotes.byName);
@@ -282,6 +294,8 @@ export class PathManager {
   }
 
   private review(remote: Remote): void {
+    const path = remote.pair.current;
+    if (path === 'direct' || path === 'vxlan') this.lastClearMs.set(remote, this.deps.clock.monotonicMs());
     if (this.demandOf(remote) !== this.demands.get(remote)) this.deps.wake();
     const [before, status] = [this.statuses.get(remote), this.statusOf(remote)];
     const differs = (...keys: (keyof PathStatus)[]) => keys.some((key) => before?.[key] !== status[key]);
@@ -301,6 +315,7 @@ export class PathManager {
       log.info('path to a node', {
         node,
         path,
+        encrypted,
         ...(via === undefined ? {} : { via }),
         ...(reason === undefined ? {} : { reason }),
       });

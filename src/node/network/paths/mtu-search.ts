@@ -34,6 +34,8 @@ export class MtuSearch {
       return [this.max, ...SIZES.filter((size) => size < this.max)].filter((size) => size > this.bestOfRound);
     }
     if (tick === ROUND_TICKS && this.bestOfRound > 0) this.found = this.bestOfRound;
+    // Nothing was answered, as when the other agent was restarting.
+    if (tick === ROUND_TICKS + 1 && this.bestOfRound === 0) this.restart();
     return [];
   }
 

@@ -51,8 +51,8 @@ export function newRemote(peer: Peer, pair: Pair): Remote {
   };
 }
 
-/** The carrier of a path that a relay may use. Relays do not chain, and a stream is too slow to share. */
+/** The carrier of a path that a relay may use. Relays do not chain, a stream is too slow to share, and clear text stays on private links. */
 export function relayLegOf(remote: Remote | undefined): 'direct' | 'wireguard' | undefined {
   const path = remote?.pair.current;
-  return path === 'direct' || path === 'wireguard' ? path : undefined;
+  return path === 'wireguard' || (path === 'direct' && remote?.link === 'private') ? path : undefined;
 }

@@ -49,9 +49,8 @@ class World {
       for (const other of names.replace(name, '')) {
         const peer = { name: other, address: requireAddress('192.0.2.1'), podCIDR: requireNetwork('10.244.0.0/24') };
         const remote = { ...newRemote(peer, new Pair(name < other, undefined)), key, says: side(other).says };
-        remote.pair.setTerms(
-          termsOf(side(name), side(other), link.includes(name) && link.includes(other) ? 'private' : 'none'),
-        );
+        remote.link = link.includes(name) && link.includes(other) ? 'private' : 'none';
+        remote.pair.setTerms(termsOf(side(name), side(other), remote.link));
         remotes.set(other, remote);
       }
       const send = (to: Remote, carrier: Carrier, packet: Buffer) => this.send(name, to.peer.name, carrier, packet);
@@ -199,6 +198,14 @@ describe('the choice of a path', () => {
       world.run(40_000);
       assert.deepEqual([world.mtuOf('a', 'h'), world.mtuOf('a', 'b')], [found, found]);
     }
+  });
+
+  it('repeats at once a round of MTU probes that nobody answered', () => {
+    const world = Object.assign(new World('ab', ['ab wireguard']), { mtu: 1000 });
+    world.run(4_000);
+    world.mtu = 1340;
+    world.run(7_000);
+    assert.equal(world.mtuOf('a', 'b'), 1328);
   });
 
   it('ends on the best path that passes, at both ends, after any history of faults', () => {
