@@ -68,9 +68,11 @@ export class StagedMounts {
     await rmdir(folder);
   }
 
-  /** Releases what an agent left that ended while it started a container. */
+  /** Releases what an agent left that ended while it started a container. What cannot be released must not keep the node from starting. */
   async sweep(): Promise<void> {
-    for (const id of await readdir(this.directory).catch(() => [])) await this.release(id);
+    for (const id of await readdir(this.directory).catch(() => [])) {
+      await this.release(id).catch(() => undefined);
+    }
   }
 
   private async idmap(mount: StagedMount, target: string, pid: number): Promise<void> {
