@@ -99,7 +99,8 @@ for (const { version, path } of KUBECTLS) {
       const refused = await apply(configMap({ a: '2', b: '2' }), '--field-manager=two');
       assert.match(refused.stderr, /Apply failed with 2 conflicts: conflicts with "one":\n- .data.a\n- .data.b/);
       await ok(['apply', '--server-side', '--field-manager=two', '-f', '-'], configMap({ a: '1' }));
-      assert.deepEqual(await managers('cm/settings'), ['one Apply', 'two Apply']);
+      // An apply that changed no value has no time, and comes first.
+      assert.deepEqual(await managers('cm/settings'), ['two Apply', 'one Apply']);
       // Shared: gone for one, kept for two; b was one's alone.
       await ok(['apply', '--server-side', '--field-manager=one', '-f', '-'], configMap({}));
       assert.deepEqual(((await shown('cm/settings')) as { data?: unknown }).data, { a: '1' });
