@@ -8,6 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
+import { readHost } from '../../../src/node/runtime/containerd/host.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
 import { memoryCgroupOf } from '../../../src/node/runtime/oom.js';
 import type { ContainerConfig, Mount, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
@@ -145,6 +146,7 @@ for (const kind of ['containerd', 'docker'] as const) {
 
     it('runs a pod in a user namespace of its own, or refuses it', async () => {
       const start = (uid: string) => runtime.runSandbox({ ...podOf(uid), userNamespace: true });
+      assert.equal(runtime.features().userNamespaces, kind === 'containerd' && (await readHost()).userNamespaces);
       if (!runtime.features().userNamespaces) return assert.rejects(start('mapped'), /user namespace|not permitted/);
       const [pod, other] = await Promise.all([start('mapped'), start('other')]);
       const hostPath = join(directory, 'volume');

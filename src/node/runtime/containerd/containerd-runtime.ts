@@ -52,6 +52,7 @@ import { limitsOf, type Host } from './specification.js';
 import { StagedMounts } from '../staged-mounts.js';
 import { discardTask, KILL_MS } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
+import { isStateSearchable } from './user-namespaces.js';
 
 export interface ContainerdRuntimeOptions {
   /** Path of containerd's socket. */
@@ -101,6 +102,7 @@ export class ContainerdRuntime implements Runtime {
   private readonly resolvConfs: ResolvConfFiles;
   private readonly listeners = new Set<(event: RuntimeEvent) => void>();
   private readonly namespace: string;
+  private readonly address: string;
   private readonly handlers: readonly string[];
   private host: Host | undefined;
   private abort: AbortController | undefined;
@@ -112,6 +114,7 @@ export class ContainerdRuntime implements Runtime {
   ) {
     const { address, stateDirectory, scope, program, handlers } = options;
     this.handlers = Object.keys({ runc: '', ...handlers });
+    this.address = address;
     this.namespace = options.namespace ?? NAMESPACE;
     const client = new ContainerdClient(deps.clock, address, this.namespace);
     this.client = client;
@@ -153,7 +156,8 @@ export class ContainerdRuntime implements Runtime {
 
   async start(): Promise<void> {
     await this.version();
-    this.host = await readHost();
+    const host = await readHost();
+    this.host = { ...host, userNamespaces: host.userNamespaces === true && (await isStateSearchable(this.address)) };
     await this.launcher.prepare(this.host);
     await this.staging.sweep();
     await this.resolvConfs.prepare();

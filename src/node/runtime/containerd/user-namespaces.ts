@@ -1,6 +1,6 @@
 /** The host's user and group IDs that pods with `hostUsers: false` get: a range of their own for each sandbox. */
-import { chown, stat } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { chown, realpath, stat } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
 import { RuntimeError } from '../runtime.js';
 import type { FileSystemMount } from './api.js';
 import { layersOf } from './rootfs.js';
@@ -9,6 +9,17 @@ export const IDS_PER_POD = 65_536;
 /** Above what shadow-utils hands out in `/etc/subuid` and systemd to its containers. */
 const FIRST_ID = 0x7000_0000;
 const MAX_RANGES = 1024;
+
+/**
+ * Whether root of a user namespace can reach its bundle. containerd does not tell its state directory, which is at or below that of its socket.
+ * A containerd that `dockerd` started has it in a directory for the host's root alone.
+ */
+export async function isStateSearchable(socket: string): Promise<boolean> {
+  for (let path = await realpath(dirname(socket)).catch(() => '/'); path !== '/'; path = dirname(path)) {
+    if (((await stat(path)).mode & 0o001) === 0) return false;
+  }
+  return true;
+}
 
 /** The first ID of a range that is not taken. */
 export function freeRange(taken: ReadonlySet<number | undefined>): number {
