@@ -44,7 +44,9 @@ function permissionsOf(role: unknown): Doc {
       verbs.set(target, [...(verbs.get(target) ?? []), ...listAt(rule, 'verbs')]);
     }
   }
-  return Object.fromEntries([...verbs].map(([target, all]) => [target, [...new Set(all.map(String))].sort().join(' ')]));
+  return Object.fromEntries(
+    [...verbs].map(([target, all]) => [target, [...new Set(all.map(String))].sort().join(' ')]),
+  );
 }
 
 function walk(value: unknown, sent: string): void {

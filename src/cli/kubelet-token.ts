@@ -61,7 +61,7 @@ export async function listKubeletTokens(client: Client): Promise<{ id: string; e
       .flatMap((secret) => bootstrapTokenOf(secret) ?? [])
       .map(({ id, expiresMs }) => ({ id, expires: Number.isFinite(expiresMs) ? rfc3339(expiresMs) : undefined }));
   } catch (error) {
-    if (isForbidden(error)) return [];
+    if (isForbidden(error) || isNotFound(error)) return [];
     throw error;
   }
 }

@@ -1,12 +1,6 @@
 /** Relayed connections of a simulated network: each runs over a chain of direct ones, and ends with any of them. */
 import type { PeerId } from '../p2p/transport.js';
-import type { SimConnection } from './sim-connection.js';
-
-export interface Hop {
-  readonly from: PeerId;
-  readonly to: PeerId;
-  readonly connection: SimConnection;
-}
+import type { Hop, SimConnection } from './sim-connection.js';
 
 /** The shortest chain of usable direct connections between two peers. */
 export function findCircuit(

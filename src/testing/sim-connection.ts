@@ -1,8 +1,13 @@
 /** A connection of a simulated network, and what is under way on it. */
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
-import type { Hop } from './sim-circuits.js';
 
 /** What a connection needs of the transport at either end. */
+export interface Hop {
+  readonly from: PeerId;
+  readonly to: PeerId;
+  readonly connection: SimConnection;
+}
+
 export interface Endpoint {
   readonly self: PeerInfo;
   receive(from: PeerId, channel: string, message: Uint8Array): void;

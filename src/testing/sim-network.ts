@@ -12,8 +12,8 @@ import type { Cancel, Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { Admission } from '../p2p/libp2p/admission.js';
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
-import { findCircuit, hopsFrom, type Hop } from './sim-circuits.js';
-import { SimConnection, type End, type Endpoint, type Lane } from './sim-connection.js';
+import { findCircuit, hopsFrom } from './sim-circuits.js';
+import { SimConnection, type End, type Endpoint, type Lane, type Hop } from './sim-connection.js';
 import { SimTransport } from './sim-transport.js';
 
 /** How one direction between two peers behaves. Times are in milliseconds. */

@@ -8,48 +8,12 @@ import { ApiError } from '../errors.js';
 import type { FieldErrors } from '../validation/field-errors.js';
 import { compileAuthenticator, type JwtAuthenticator } from './jwt-authenticator.js';
 import type { LoginSettings } from './login.js';
+import { configurationShape } from './configuration-shape.js';
 
 export const CONFIG_KEY = 'config.yaml';
 export const LOGIN_KEY = 'login.yaml';
-const MAX_AUTHENTICATORS = 64;
 const LIMITS = { maxBytes: 256 * 1024, maxDepth: 20 };
 const DEFAULT_SCOPES = ['openid', 'email', 'profile', 'offline_access'];
-
-/** Built when needed: most clusters have no such ConfigMap. */
-function configurationShape() {
-  const text = z.string().optional();
-  const prefixed = z.strictObject({ claim: text, prefix: text, expression: text }).optional();
-  const authenticator = z.strictObject({
-    issuer: z.strictObject({
-      url: z.string(),
-      discoveryURL: text,
-      certificateAuthority: text,
-      audiences: z.array(z.string()),
-      audienceMatchPolicy: text,
-      egressSelectorType: text,
-    }),
-    claimValidationRules: z
-      .array(z.strictObject({ claim: text, requiredValue: text, expression: text, message: text }))
-      .optional(),
-    claimMappings: z.strictObject({
-      username: prefixed,
-      groups: prefixed,
-      uid: z.strictObject({ claim: text, expression: text }).optional(),
-      extra: z.array(z.strictObject({ key: z.string(), valueExpression: z.string() })).optional(),
-    }),
-    userValidationRules: z.array(z.strictObject({ expression: z.string(), message: text })).optional(),
-  });
-  return z.strictObject({
-    apiVersion: z.enum(['v1', 'v1beta1', 'v1alpha1'].map((version) => `apiserver.config.k8s.io/${version}`)),
-    kind: z.literal('AuthenticationConfiguration'),
-    jwt: z.array(authenticator).max(MAX_AUTHENTICATORS).default([]),
-    anonymous: z
-      .strictObject({ enabled: z.boolean().optional(), conditions: z.array(z.unknown()).optional() })
-      .optional(),
-  });
-}
-
-export type JwtAuthenticatorSpec = z.infer<ReturnType<typeof configurationShape>>['jwt'][number];
 
 const loginShape = () =>
   z.strictObject({

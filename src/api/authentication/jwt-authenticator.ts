@@ -5,7 +5,7 @@ import { hasPart } from '../cel/syntax.js';
 import { BOOL, DYN, listOf, mapOf, objectType, STRING, type CelType } from '../cel/types.js';
 import { dns1123Subdomain } from '../names.js';
 import type { FieldErrors } from '../validation/field-errors.js';
-import type { JwtAuthenticatorSpec } from './configuration.js';
+import type { JwtAuthenticatorSpec } from './configuration-shape.js';
 
 export type IssuerSpec = JwtAuthenticatorSpec['issuer'];
 

@@ -152,6 +152,7 @@ describe('pods of a machine that is no node any more', () => {
       name: 'main',
       attempt: 0,
       image: 'busybox',
+      groups: [],
       labels: {},
       annotations: {},
     };

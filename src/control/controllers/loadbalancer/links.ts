@@ -1,7 +1,7 @@
 /** Which nodes may announce an address of a pool: only those on its link, since ARP and NDP reach no further. Pure. */
 import { inNetwork, parseAddress } from '../../../base/ip-address.js';
 import { compareText } from '../../../base/text-order.js';
-import type { NodeState } from './plan.js';
+import type { NodeState } from './nodes.js';
 import type { Pool } from './pools.js';
 
 /**

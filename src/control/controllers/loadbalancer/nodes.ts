@@ -1,9 +1,21 @@
 /** Nodes as places that traffic from outside can come to. */
 import type { Node } from '../../../api/types/core-v1.js';
 import { linkNetworksOf, linkOf, zoneOf } from '../../../api/node-links.js';
-import type { NodeState } from './plan.js';
+import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
+
+export interface NodeState {
+  readonly name: string;
+  readonly address: string;
+  /** That one, and those of other families. */
+  readonly addresses: readonly string[];
+  /** Ready, and not excluded from load balancers. */
+  readonly usable: boolean;
+  readonly zone?: string;
+  /** Only in a cluster that spans several links. `created` is the Node's time of creation. */
+  readonly link?: { readonly name: string; readonly networks: readonly IpNetwork[]; readonly created: string };
+}
 
 export function stateOf(node: Node): NodeState {
   const { metadata } = node;

@@ -15,26 +15,14 @@
  * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the address's link; if no
  * endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
-import type { IpNetwork } from '../../../base/ip-address.js';
 import { keyOf } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { nodesOnLink } from './links.js';
 import { canonical, familyOf, firstFree, hasFamily, poolOf, type Family, type Pool } from './pools.js';
+import type { NodeState } from './nodes.js';
 
 /** The class of Services that ask for this controller by name; others with a class are not ours. */
 export const CLASS = 'skein.dev/load-balancer';
-
-export interface NodeState {
-  readonly name: string;
-  readonly address: string;
-  /** That one, and those of other families. */
-  readonly addresses: readonly string[];
-  /** Ready, and not excluded from load balancers. */
-  readonly usable: boolean;
-  readonly zone?: string;
-  /** Only in a cluster that spans several links. `created` is the Node's time of creation. */
-  readonly link?: { readonly name: string; readonly networks: readonly IpNetwork[]; readonly created: string };
-}
 
 export interface Situation {
   /** All of type LoadBalancer that are ours. */
