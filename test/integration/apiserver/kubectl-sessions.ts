@@ -324,7 +324,7 @@ export const DISCOVERY: readonly Step[] = [
   { run: 'explain pods.spec.absent', code: 1, err: 'error: field "absent" does not exist\n' },
   { run: 'cluster-info', out: /Kubernetes control plane.* is running at .*http:\/\/127\.0\.0\.1/ },
   { run: 'version -o yaml', out: /\nserverVersion:\n[\s\S]*\n {2}gitVersion: v1\.36\.\d+[\s\S]*\n {2}minor: "36"\n/ },
-  { run: '__complete get de', out: /^deployments\.apps\n:4\n$/ },
+  { run: '__complete get de', out: /^deployments\.apps\ndeviceclasses\.resource\.k8s\.io\n:4\n$/ },
   { run: '__complete get deploy w', out: /^web\n:4\n$/ },
   { run: `__complete describe svc ''`, out: /^web\nweb2\nweb3\n:4\n$/ },
   { run: `__complete -n ''`, out: /^default\nkube-system\n:4\n$/ },

@@ -202,8 +202,7 @@ export async function handleReview(
     default:
       throw methodNotAllowed();
   }
-  const shown = { ...metadata, creationTimestamp: null };
   const asked = info.kind === 'SelfSubjectReview' ? {} : { spec };
-  const document = { kind: info.kind, apiVersion: apiVersionOf(info), metadata: shown, ...asked, status };
+  const document = { kind: info.kind, apiVersion: apiVersionOf(info), metadata, ...asked, status };
   await sendObject(request, response, 201, document, format);
 }
