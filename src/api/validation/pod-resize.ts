@@ -46,7 +46,7 @@ export function validatePodResize(errors: FieldErrors, pod: DeepReadonly<Pod>, b
   for (const list of LISTS) {
     const [now = [], was = []] = [spec[list], old[list]];
     if (now.length !== was.length) errors.forbidden(`spec.${list}`, 'containers may not be added or removed on resize');
-    now.forEach(({ name, resources }, index) => {
+    now.forEach(({ name, resources, resizePolicy = [] }, index) => {
       const previous = now.length === was.length ? was[index] : undefined;
       if (!previous) return;
       const field = `spec.${list}[${index}]`;
@@ -54,6 +54,7 @@ export function validatePodResize(errors: FieldErrors, pod: DeepReadonly<Pod>, b
         errors.forbidden(`${field}.name`, 'containers may not be renamed or reordered on resize');
       validateKept(errors, `${field}.resources`, resources, previous.resources);
       isMutable &&= semanticEqual(fixedPart(resources), fixedPart(previous.resources));
+      isMutable &&= semanticEqual(resizePolicy, previous.resizePolicy ?? []);
     });
   }
   if (!isMutable) errors.forbidden('spec', 'only cpu and memory resources are mutable');

@@ -381,7 +381,12 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       const later = await under.again();
       await later.start();
       try {
-        assert.deepEqual(await later.listPod(sandbox.uid), before);
+        // Only the agent that started a container on Docker knows its user; the pod's status keeps it.
+        const withoutUsers = ({ sandboxes, containers }: typeof before) => ({
+          sandboxes,
+          containers: containers.map(({ user: _user, ...rest }) => rest),
+        });
+        assert.deepEqual(withoutUsers(await later.listPod(sandbox.uid)), withoutUsers(before));
         await later.stopContainer(id, 5);
         assert.equal((await see(id)).state, 'exited');
       } finally {

@@ -59,6 +59,8 @@ describe('pods of Kubernetes 1.36 in the API', () => {
     it('keeps the QoS class, the limits, the containers and other resources', async () => {
       await create({ containers: [web({ resources: { requests: { cpu: '1' }, limits: { cpu: '2' } } })] });
       await assert.rejects(resize(sized('1')), /Pod QOS Class may not change/);
+      const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
+      await assert.rejects(patch({ spec: { containers: [web({ resizePolicy })] } }, 'resize'), /are mutable/);
       await assert.rejects(resize({ limits: null }), /resource limits cannot be removed/);
       await assert.rejects(
         resize({ requests: { 'ephemeral-storage': '1Gi' } }),
