@@ -163,6 +163,9 @@ function checkVersions(
 ): void {
   const names = new Set(versions.map(({ name }) => name));
   versions.forEach((version, index) => checkVersion(errors, version, `spec.versions[${index}]`));
+  const complaints = versions[0]?.name ? dns1035Label(versions[0].name) : [];
+  // The first version is also the single version of older APIs.
+  if (complaints.length > 0) errors.invalid('spec.version', versions[0]?.name, complaints.join(','));
   if (names.size < versions.length) errors.invalid('spec.versions', versions, 'must contain unique version names');
   if (versions.filter(({ storage }) => storage).length !== 1) {
     errors.invalid('spec.versions', versions, 'must have exactly one version marked as storage version');

@@ -27,7 +27,7 @@ export function compiledRule(rule: ValidationRule, schema: Structural, isRoot: b
     // The type is made of what the two have in common.
     const raw = schema.raw as Parameters<typeof compileRule>[1];
     known = {
-      rule: compileRule(rule.rule, raw, options),
+      rule: compileRule(rule.rule ?? '', raw, options),
       message: rule.messageExpression
         ? compileRule(rule.messageExpression, raw, { ...options, purpose: 'messageExpression' })
         : undefined,

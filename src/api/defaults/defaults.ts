@@ -14,6 +14,14 @@ type Defaulter = (object: KubeObject) => void;
 /** Narrowing is safe: the table's key is the kind that was decoded. */
 const of = <T>(fill: (object: T) => void): Defaulter => fill as unknown as Defaulter;
 
+/** For a kind whose defaults apply even if `spec` is left out. */
+const withSpec =
+  <T>(fill: (object: T) => void): Defaulter =>
+  (object) => {
+    (object as { spec?: object }).spec ??= {};
+    of(fill)(object);
+  };
+
 const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   '/Pod': of(defaultPod),
   '/PodTemplate': of(workloads.defaultPodTemplateObject),
@@ -22,7 +30,7 @@ const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   '/Endpoints': of(defaultEndpoints),
   'apps/Deployment': of(workloads.defaultDeployment),
   'apps/ReplicaSet': of(workloads.defaultReplicaSet),
-  'apps/StatefulSet': of(workloads.defaultStatefulSet),
+  'apps/StatefulSet': withSpec(workloads.defaultStatefulSet),
   'apps/DaemonSet': of(workloads.defaultDaemonSet),
   'batch/Job': of(workloads.defaultJob),
   'batch/CronJob': of(workloads.defaultCronJob),
@@ -30,8 +38,8 @@ const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   '/LimitRange': of(cluster.defaultLimitRange),
   '/Namespace': of(cluster.defaultNamespace),
   '/Node': of(cluster.defaultNode),
-  '/PersistentVolume': of(cluster.defaultPersistentVolume),
-  '/PersistentVolumeClaim': of(cluster.defaultPersistentVolumeClaim),
+  '/PersistentVolume': withSpec(cluster.defaultPersistentVolume),
+  '/PersistentVolumeClaim': withSpec(cluster.defaultPersistentVolumeClaim),
   '/ResourceQuota': of(cluster.defaultResourceQuota),
   '/Secret': of(cluster.defaultSecret),
   'admissionregistration.k8s.io/MutatingAdmissionPolicy': of(cluster.defaultAdmissionPolicy),
@@ -42,7 +50,7 @@ const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   'admissionregistration.k8s.io/ValidatingAdmissionPolicyBinding': of(cluster.defaultAdmissionPolicyBinding),
   'apiextensions.k8s.io/CustomResourceDefinition': of(cluster.defaultCustomResourceDefinition),
   'apiregistration.k8s.io/APIService': of(cluster.defaultApiService),
-  'flowcontrol.apiserver.k8s.io/FlowSchema': of(defaultFlowSchema),
+  'flowcontrol.apiserver.k8s.io/FlowSchema': withSpec(defaultFlowSchema),
   'flowcontrol.apiserver.k8s.io/PriorityLevelConfiguration': of(defaultPriorityLevel),
   'networking.k8s.io/Ingress': of(cluster.defaultIngress),
   'networking.k8s.io/IngressClass': of(cluster.defaultIngressClass),
@@ -52,7 +60,7 @@ const DEFAULTERS: Readonly<Record<string, Defaulter>> = {
   'resource.k8s.io/ResourceClaim': of(defaultResourceClaim),
   'resource.k8s.io/ResourceClaimTemplate': of(defaultResourceClaimTemplate),
   'scheduling.k8s.io/PriorityClass': of(cluster.defaultPriorityClass),
-  'storage.k8s.io/CSIDriver': of(cluster.defaultCsiDriver),
+  'storage.k8s.io/CSIDriver': withSpec(cluster.defaultCsiDriver),
   'storage.k8s.io/StorageClass': of(cluster.defaultStorageClass),
   'storage.k8s.io/VolumeAttachment': of(cluster.defaultVolumeAttachment),
 };

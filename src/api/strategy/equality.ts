@@ -10,7 +10,8 @@ const OPTIONAL_STRUCTS: ReadonlySet<string> = new Set(
   [
     'affinity nodeAffinity podAffinity podAntiAffinity dnsConfig os lifecycle securityContext valueFrom',
     'selector labelSelector namespaceSelector nodeTopology ordinals podFailurePolicy successPolicy',
-    'targetRef related dataSource dataSourceRef inlineVolumeSpec',
+    'targetRef related dataSource dataSourceRef inlineVolumeSpec tcpSocket',
+    'controllerPublishSecretRef controllerExpandSecretRef nodePublishSecretRef nodeExpandSecretRef',
   ].flatMap((names) => names.split(' ')),
 );
 

@@ -123,8 +123,22 @@ function validateResourceKeys(errors: FieldErrors, field: string, byResource: ob
   }
 }
 
+const RESIZE_STATES = [
+  'ControllerResizeInProgress',
+  'ControllerResizeInfeasible',
+  'NodeResizeInProgress',
+  'NodeResizeInfeasible',
+  'NodeResizePending',
+  // Sidecars that were built before Kubernetes 1.31 write these.
+  'ControllerResizeFailed',
+  'NodeResizeFailed',
+];
+
 export function validateClaimStatus(errors: FieldErrors, { status = {} }: Sent<PersistentVolumeClaim>): void {
   validateResourceKeys(errors, 'status.allocatedResourceStatuses', status.allocatedResourceStatuses);
+  for (const state of Object.values(status.allocatedResourceStatuses ?? {})) {
+    errors.oneOf('status.allocatedResourceStatuses', state, RESIZE_STATES);
+  }
   validateResourceKeys(errors, 'status.allocatedResources', status.allocatedResources);
   for (const list of ['capacity', 'allocatedResources'] as const) {
     for (const [name, amount = 0] of Object.entries(status[list] ?? {})) {

@@ -34,8 +34,8 @@ function validatePorts(errors: FieldErrors, field: string, ports: ReadContainer[
     if (!port.containerPort) errors.required(`${at}.containerPort`);
     else checkNumber(errors, `${at}.containerPort`, port.containerPort);
     if (port.hostPort) checkNumber(errors, `${at}.hostPort`, port.hostPort);
-    // Kubernetes only warns of this one, which ends up in the rules of a firewall.
-    if (port.hostIP) validateIp(errors, `${at}.hostIP`, port.hostIP);
+    // Kubernetes only warns of this one. With a host port, it ends up in the rules of a firewall.
+    if (port.hostIP && port.hostPort) validateIp(errors, `${at}.hostIP`, port.hostIP);
     if (!port.protocol) errors.required(`${at}.protocol`);
     else errors.oneOf(`${at}.protocol`, port.protocol, PROTOCOLS);
   });

@@ -185,9 +185,10 @@ function validateIpBlock(
   const { cidr, except = [] } = block;
   if (!errors.present(`${at}.cidr`, cidr)) return;
   const whole = validateCidr(errors, `${at}.cidr`, cidr);
+  if (whole === undefined) return;
   except.forEach((text, index) => {
     const part = validateCidr(errors, `${at}.except[${index}]`, text);
-    if (part !== undefined && (whole === undefined || part === whole || !isSubnet(part, whole))) {
+    if (part !== undefined && (part === whole || !isSubnet(part, whole))) {
       errors.invalid(`${at}.except[${index}]`, text, 'must be a strict subset of `cidr`');
     }
   });

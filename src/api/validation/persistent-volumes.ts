@@ -1,6 +1,6 @@
 /** Rules of PersistentVolumes. */
 import { dns1123Label, dns1123Subdomain } from '../names.js';
-import { semanticEqual } from '../strategy/equality.js';
+import { semanticEqual, strictEqual } from '../strategy/equality.js';
 import type { PersistentVolume, PersistentVolumeSpec } from '../types/core-v1.js';
 import { validateAccessModes, validatePositive, VOLUME_MODES } from './claims.js';
 import { lineDifference } from './difference.js';
@@ -77,7 +77,7 @@ export function validateVolumeUpdate(
   old: Sent<PersistentVolume>,
 ): void {
   const [now, before] = [sourceOf(spec), sourceOf(old.spec)];
-  if (!semanticEqual(now, before) || Object.keys(now).join() !== Object.keys(before).join()) {
+  if (!strictEqual(now, before) || Object.keys(now).join() !== Object.keys(before).join()) {
     const text = `spec.persistentvolumesource is immutable after creation\n${lineDifference(now, before)}`;
     errors.forbidden('spec.persistentvolumesource', text);
   }

@@ -122,7 +122,8 @@ export function validatePodUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, b
   });
   if (gates.size > 0) validateGated(errors, spec, old);
   const compared = withOldMutable(spec, old);
-  if (!strictEqual(compared, old)) errors.forbidden('spec', `${FROZEN_TEXT}\n${lineDifference(compared, old)}`);
+  if (strictEqual(compared, old) && !spec.resources === !old.resources) return;
+  errors.forbidden('spec', `${FROZEN_TEXT}\n${lineDifference(compared, old)}`);
 }
 
 export function validatePodStatusUpdate(errors: FieldErrors, pod: DeepReadonly<Pod>, old: DeepReadonly<Pod>): void {

@@ -160,9 +160,8 @@ export function validateCsiNodeUpdate(errors: FieldErrors, { spec }: Sent<CSINod
   const before = new Map((old.spec?.drivers ?? []).map((driver) => [driver.name, driver]));
   for (const driver of spec?.drivers ?? []) {
     const present = before.get(driver.name);
-    // Not a path of the object, but what upstream says.
     if (present !== undefined && !semanticEqual(fixedPart(driver), fixedPart(present)))
-      errors.immutable('CSINodeDriver', driver);
+      errors.immutable('spec.drivers', driver);
   }
 }
 

@@ -146,11 +146,7 @@ describe('certificate signing requests', function () {
 
   it('refuses bad requests, changed decisions and certificates of administrators', async () => {
     const { request } = await requestFor('bad');
-    await refused(
-      create('b1', { request: '' }),
-      422,
-      /spec.request: Invalid value: \[\]byte\{\}: PEM block type must be CERT/,
-    );
+    await refused(create('b1', { request: '' }), 422, /spec.request: Invalid value: "": PEM block type must be CERT/);
     await refused(create('b2', { request, usages: [] }), 422, /spec.usages: Required value/);
     await refused(
       create('b3', { request, usages: ['client auth', 'client auth'] }),

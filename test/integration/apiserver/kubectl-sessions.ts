@@ -128,7 +128,7 @@ export const CHANGING: readonly Step[] = [
   {
     run: `patch deploy web -p '{"spec":{"selector":{"matchLabels":{"app":"x"}}}}'`,
     code: 1,
-    err: /spec\.selector: Invalid value: v1\.LabelSelector\{MatchLabels:map\[string\]string\{"app":"x"\}, MatchExpressions:\[\]v1\.LabelSelectorRequirement\(nil\)\}: field is immutable\n$/,
+    err: /spec\.selector: Invalid value: \{"matchLabels":\{"app":"x"\}\}: field is immutable\n$/,
   },
   {
     run: `patch deploy absent -p '{}'`,

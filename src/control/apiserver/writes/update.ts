@@ -258,7 +258,11 @@ function decodePatched(context: WriteContext, kind: KindInfo, result: object, pa
   };
   const { apiVersion, kind: sentKind } = result as Partial<KubeObject>;
   if (sentKind && sentKind !== kind.kind) throw refuse(`${sentKind} cannot be handled as a ${kind.kind}`);
-  if (apiVersion && apiVersion !== apiVersionOf(kind)) throw refuse(`the API version must be ${apiVersionOf(kind)}`);
+  const version = apiVersionOf(kind);
+  if (apiVersion && apiVersion !== version) {
+    if (!isStrategic) throw refuse(`the API version must be ${version}`);
+    Object.assign(result, { apiVersion: version });
+  }
   const strict = request.fieldValidation === 'Strict';
   let decoded: Decoded;
   try {

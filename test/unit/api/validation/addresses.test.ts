@@ -39,7 +39,7 @@ const IP_FIELDS: Readonly<Record<string, (ip: string) => { fields: string[] }>> 
   'spec.hostAliases[0].ip': (ip) => pod({ hostAliases: [{ ip }] }),
   'spec.dnsConfig.nameservers[0]': (ip) => pod({ dnsConfig: { nameservers: [ip] } }),
   'spec.containers[0].ports[0].hostIP': (hostIP) =>
-    pod({ containers: [{ name: 'c', image: 'i', ports: [{ containerPort: 1, hostIP }] }] }),
+    pod({ containers: [{ name: 'c', image: 'i', ports: [{ containerPort: 1, hostPort: 1, hostIP }] }] }),
   'status.podIP': (podIP) => pod({}, { status: { podIP } }),
   'status.hostIP': (hostIP) => pod({}, { status: { hostIP } }),
   'status.podIPs[0]': (ip) => pod({}, { status: { podIPs: [{ ip }] } }),

@@ -117,6 +117,12 @@ describe('warnings', () => {
     ]);
   });
 
+  it('tell of a TLS Secret that holds no certificate', () => {
+    assert.deepEqual(warnings('', 'Secret', { type: 'kubernetes.io/tls', data: { 'tls.crt': '', 'tls.key': '' } }), [
+      'tls: failed to find any PEM data in certificate input',
+    ]);
+  });
+
   it('tell of Services, claims and Ingresses', () => {
     assert.deepEqual(
       warnings('', 'Service', { spec: { type: 'ClusterIP', externalName: 'a.b', externalIPs: ['2001:DB8::1'] } }),

@@ -87,6 +87,19 @@ describe('the default policy', () => {
     await h.stop();
   });
 
+  it('gives the scheduler of an older cluster the rules that it lacks', async () => {
+    const h = harness();
+    const wanted = role('system:kube-scheduler');
+    const rules = wanted.rules?.filter(({ apiGroups }) => !apiGroups?.includes('resource.k8s.io')) ?? [];
+    await h.client.create(CLUSTERROLES, structuredClone({ ...wanted, rules }));
+    await h.run(bootstrapPolicyController(h));
+    await h.clock.advance(100);
+    const stored = await h.client.get<ClusterRole>(CLUSTERROLES, '', 'system:kube-scheduler');
+    assert.ok(stored.rules?.some(({ resources }) => resources?.includes('resourceslices')));
+    assert.equal(planRole(wanted, stored).action, 'none');
+    await h.stop();
+  });
+
   it('adds the built-in add-on kinds to view and edit of a cluster that was made without them', async () => {
     const h = harness();
     const earlier = DEFAULT_POLICY.clusterRoles.filter(({ metadata }) => !metadata.name?.startsWith('system:skein:'));

@@ -111,11 +111,11 @@ describe('the allocation of addresses and ports of Services', () => {
     c.put('a', { clusterIP: '10.96.0.20' });
     assert.equal(
       refusal(() => c.put('b', { clusterIP: '10.96.0.20' })),
-      '422 Service "b" is invalid: spec.clusterIPs: Invalid value: []string{"10.96.0.20"}: failed to allocate IP 10.96.0.20: provided IP is already allocated',
+      '422 Service "b" is invalid: spec.clusterIPs: Invalid value: ["10.96.0.20"]: failed to allocate IP 10.96.0.20: provided IP is already allocated',
     );
     assert.equal(
       refusal(() => c.put('b', { clusterIP: '10.97.0.1' })),
-      '422 Service "b" is invalid: spec.clusterIPs: Invalid value: []string{"10.97.0.1"}: failed to allocate IP 10.97.0.1: ' +
+      '422 Service "b" is invalid: spec.clusterIPs: Invalid value: ["10.97.0.1"]: failed to allocate IP 10.97.0.1: ' +
         'the provided IP (10.97.0.1) is not in the valid range. The range of valid IPs is 10.96.0.0/16',
     );
     c.put('a', { type: 'ExternalName', externalName: 'x.y' });
