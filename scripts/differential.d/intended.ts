@@ -6,6 +6,8 @@ export interface Intended {
   readonly requests: RegExp;
   /** Either the paths at which two accepted objects may differ, */
   readonly paths?: RegExp;
+  /** or the warnings that only skein gives, */
+  readonly warnings?: RegExp;
   /** or what the answers are: the status code, then the message and the warnings. */
   readonly kubernetes?: RegExp;
   readonly skein?: RegExp;
@@ -115,4 +117,67 @@ export const INTENDED: readonly Intended[] = [
     requests: /CertificateSigningRequest|FlowSchema/,
     paths: /^\.spec\.username$|^\.status\.conditions$|f:conditions\.\.$|^\.rows/,
   },
+  {
+    why: 'Kubernetes 1.35 and 1.36 deprecate PreferClose and externalIPs.',
+    requests: /Service/,
+    warnings: /"PreferClose\\" is deprecated|spec\.externalIPs is deprecated/,
+  },
+  {
+    why: 'Kubernetes 1.35 and 1.36 add events.k8s.io and resourceclaims/binding to these roles.',
+    requests: /^scenario roles: .*(system:(aggregate-to-(edit|view)|node|kube-scheduler)|resource-claim-controller)$/,
+    paths: /^\.rules\.(events\.k8s\.io\/events|resource\.k8s\.io\/resourceclaims\/binding)$/,
+  },
+  {
+    why: 'Addresses that nodes put into firewall rules or dial are checked.',
+    requests: /hostIP = |^(create|status) Node\/|clientConfig\.url/,
+    kubernetes: /^20/,
+    skein: /(\.hostIP|\.address): Invalid value|url must be a valid URL: "[^"]*:99999"/,
+  },
+  {
+    why: "A client's mistake is never a 500.",
+    requests: /./,
+    kubernetes: /^500 /,
+    skein: /^4/,
+  },
+  {
+    why: 'A dry run checks what the real request would. Kubernetes skips these two checks.',
+    requests: /nodePort = -1$|"resourceVersion":"1"/,
+    kubernetes: /^20/,
+    skein: /not in the valid range|resourceVersion should not be set/,
+  },
+  {
+    why: 'A patch that names another uid is a conflict, as an update is.',
+    requests: /^scenario (apply|patches): .*uid/,
+    kubernetes: /metadata\.uid: Invalid value/,
+    skein: /^409 /,
+  },
+  {
+    why: 'Released versions took these requests: a byte order mark, 1.0 as an integer, HEAD, application/*, more field selectors.',
+    requests: /^scenario (bodies|requests): .*(\uFEFF|:1\.0\}|HEAD |application\/\* |fieldSelector=)/,
+    kubernetes: /^40[056] /,
+    skein: /^20/,
+  },
+  {
+    why: 'These fields count as absent when they are empty.',
+    requests: /\.(overhead|podAffinity|dependencies) = \{\}$|(Template\.metadata\.\w+|policies) = \[\]$/,
+    kubernetes: /^4/,
+    skein: /^20/,
+  },
+  {
+    why: 'Released versions took times without microseconds.',
+    requests: /(eventTime|renewTime) = "[^".]*"$/,
+    kubernetes: /cannot parse "Z"/,
+    skein: /^20/,
+  },
+  {
+    why: 'Autoscalers may scale to zero, as with the gate HPAScaleToZero.',
+    requests: /minReplicas = 0$/,
+    kubernetes: /must be greater than or equal to 1/,
+  },
+  {
+    why: 'Restart rules of init containers are always checked. 1.34 forbids them for sidecars, and ignores them without a policy.',
+    requests: /initContainers\.\d\.restartPolicyRules = /,
+    skein: /^422 .*restartPolicyRules\[0\]/,
+  },
+  { why: 'There is no etcd.', requests: /healthz\/etcd/, skein: /^404 / },
 ];

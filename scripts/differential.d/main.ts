@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import { json } from './documents.js';
 import { GROUPS, type Group } from './groups.js';
 import { startKubernetes } from './kubernetes-server.js';
-import { openRecording, record, writeSample } from './recording.js';
+import { openRecording, record, SAMPLE, writeSample } from './recording.js';
 import type { Disagreement } from './replay.js';
 import { summarize } from './summary.js';
 
@@ -12,7 +12,7 @@ const HELP = `Compares skein's API server with the real one. Most requests are i
   scripts/differential record BIN   record the answers of kube-apiserver 1.34; BIN is its folder, with etcd
   scripts/differential replay       send the recorded requests to an API server in this process, and compare
   scripts/differential show FILE    summarize a file that --out wrote
-  scripts/differential sample       rewrite the sample that the tests replay, from the answers that agree today
+  scripts/differential sample FILE  rewrite the sample that the tests replay, leaving out the disagreements in FILE
 
   --recording DIR   where the answers are kept (/var/tmp/differential)
   --only REGEX      only these groups, such as 'create Pod/', 'status ', 'Service/' or 'scenario cel'
@@ -23,8 +23,6 @@ const HELP = `Compares skein's API server with the real one. Most requests are i
   --port N          first of three ports for record (41100)
 
 The exit status is 1 if a request of a listed rank disagrees. Intended differences are in scripts/differential.d/intended.ts.`;
-
-const SAMPLE = { file: 'test/fixtures/kube-apiserver-answers.json.br', share: 0.1 };
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -90,8 +88,8 @@ async function main(command: string | undefined, argument: string | undefined): 
     console.log(`${compared - intended - disagreements.length} of ${compared} agree; ${intended} differ on purpose`);
     return compared > 0 && !disagreements.some(isListed);
   }
-  if (command === 'sample') {
-    const differing = keysOf((await replayAll(GROUPS)).disagreements);
+  if (command === 'sample' && argument) {
+    const differing = keysOf(readDisagreements(argument));
     const agrees = (group: string, label: string) => !differing.has(`${group}: ${label}`);
     const count = writeSample(SAMPLE.file, GROUPS, openRecording(options.recording), SAMPLE.share, agrees);
     console.log(`${count} answers in ${SAMPLE.file}`);

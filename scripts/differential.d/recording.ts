@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
 import { json } from './documents.js';
 import type { Exchange, Group } from './groups.js';
@@ -11,6 +12,11 @@ export type Recorded = Pick<Exchange, 'label' | 'mutation' | 'answer'>;
 
 /** By the group's name; undefined for a group that was not recorded. */
 export type Recording = (group: string) => readonly Recorded[] | undefined;
+
+export const SAMPLE = {
+  file: fileURLToPath(new URL('../../test/fixtures/kube-apiserver-answers.json.br', import.meta.url)),
+  share: 0.1,
+};
 
 const fileOf = (folder: string, group: string) => join(folder, `${group.replace(/\W/g, '-')}.json.br`);
 const read = (file: string): unknown => JSON.parse(brotliDecompressSync(readFileSync(file)).toString());

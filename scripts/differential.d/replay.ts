@@ -52,7 +52,8 @@ export async function replay(server: Server, group: Group, recorded: readonly Re
     const { request, answer = NOT_SENT, ignore } = byLabel.get(label) ?? {};
     const exceptions = INTENDED.filter((one) => applies(one, `${group.name}: ${label}`));
     const ignores = (at: string) => ignore?.test(at) === true || exceptions.some(({ paths }) => paths?.test(at));
-    const found = judge(theirs, answer, { sent: json(request?.body ?? ''), ignores, known });
+    const warnings = answer.warnings.filter((text) => !exceptions.some((one) => one.warnings?.test(text)));
+    const found = judge(theirs, { ...answer, warnings }, { sent: json(request?.body ?? ''), ignores, known });
     if (!found) continue;
     // The value of an expression comes back as the text of a refusal.
     const isValue =

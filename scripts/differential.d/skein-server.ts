@@ -1,4 +1,5 @@
 /** skein's API server in this process, with a memory store and, like the recorded server, without controllers. */
+import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
 import { NAMESPACES, SERVICES } from '../../src/api/resource.js';
 import { PRIORITYCLASSES, SYSTEM_PRIORITY_CLASSES } from '../../src/control/controllers/bootstrap/priority-classes.js';
@@ -7,7 +8,7 @@ import { startCluster } from '../../test/integration/apiserver/cluster.js';
 import { connect, type Server } from './server.js';
 
 export async function startSkein(): Promise<Server> {
-  const cluster = await startCluster();
+  const cluster = await startCluster({ dialer: { request: () => assert.fail('there are no nodes') } });
   for (const priorityClass of SYSTEM_PRIORITY_CLASSES) await cluster.client.create(PRIORITYCLASSES, priorityClass);
   await cluster.client.create(NAMESPACES, { metadata: { name: 'kube-public' } });
   for (const [resource, objects] of [

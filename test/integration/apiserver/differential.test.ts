@@ -1,0 +1,32 @@
+/** Replays a sample of kube-apiserver's recorded answers. `scripts/differential --help` tells how to see a cause, or to renew the sample. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { GROUPS } from '../../../scripts/differential.d/groups.js';
+import { openRecording, SAMPLE } from '../../../scripts/differential.d/recording.js';
+import { replay, startReplayServer } from '../../../scripts/differential.d/replay.js';
+import type { Server } from '../../../scripts/differential.d/server.js';
+
+describe('the answers of kube-apiserver', function () {
+  this.timeout(120_000);
+  const recording = openRecording(SAMPLE.file);
+  let server: Server;
+  before(async () => (server = await startReplayServer()));
+  after(() => server.stop());
+
+  it('are recorded for every manifest in test/fixtures/api', () => {
+    const labels = recording('scenario examples')?.map(({ label }) => label) ?? [];
+    const files = readdirSync(new URL('../../fixtures/api/', import.meta.url));
+    assert.deepEqual(
+      files.filter((file) => !labels.includes(file)),
+      [],
+    );
+  });
+
+  for (const group of GROUPS) {
+    const recorded = recording(group.name);
+    if (!recorded?.length) continue;
+    it(`are skein's too: ${group.name}`, async () => {
+      assert.deepEqual((await replay(server, group, recorded)).disagreements, []);
+    });
+  }
+});
