@@ -40,6 +40,12 @@ export const INTENDED: readonly Intended[] = [
     skein: /supported values: "Restart", "RestartAllContainers"/,
   },
   {
+    why: 'A resize never adds other resources than CPU and memory. Kubernetes overlooks that in a container without any.',
+    requests: /^scenario resize: besteffort .*ephemeral-storage/,
+    kubernetes: /^200/,
+    skein: /only cpu and memory resources are mutable/,
+  },
+  {
     why: 'Since 1.36, init containers can be resized.',
     requests: /^scenario resize/,
     kubernetes: /resources for non-sidecar init containers are immutable/,
