@@ -18,6 +18,7 @@ import { restart } from './restart.js';
 import { rollout } from './rollout.js';
 import { scale } from './scale.js';
 import { scheduler } from './scheduler.js';
+import { badLinkBench, homeFailoverBench, sitesBench } from './sites.js';
 import { store } from './store.js';
 import { volumes } from './volumes.js';
 import { watch } from './watch.js';
@@ -44,13 +45,16 @@ const BENCHES: readonly Bench[] = [
   rebuild,
   volumes,
   witness,
+  sitesBench,
+  badLinkBench,
+  homeFailoverBench,
 ];
 
 const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--seconds N]
        scripts/bench --render FILE
 
 Measures skein and, where there is a peer, the peer in the same run on the same hosts, and prints both and their ratio.
-Without names everything is measured, which takes about half an hour. Keep the machine otherwise idle.
+Without names everything is measured, which takes about an hour. Keep the machine otherwise idle.
 
 ${BENCHES.map(({ name, about }) => `  ${name.padEnd(10)} ${about}`).join('\n')}
 

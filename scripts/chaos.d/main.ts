@@ -9,7 +9,7 @@ import { ChaosRun } from './run.js';
 import { patientLimits, verdictText } from './verdict.js';
 
 const HELP = `usage: scripts/chaos [--for 10m] [--seed N] [--hosts 3] [--faults kill,cut,…] [--lasts 3s-12s] [--patience N]
-                     [--database file] [--out FILE]
+                     [--database file] [--sites] [--out FILE]
 
 Runs a real cluster on hosts of its own (scripts/lab) under faults, while clients write, watch and call a Service through every
 peer, and a database commits rows on a volume with copies; then says what was promised and not kept. Exit code 1 when that is anything.
@@ -19,6 +19,7 @@ ${FAULT_KINDS.map((kind) => `  ${kind.padEnd(8)} ${FAULT_TEXTS[kind]}`).join('\n
   --for T        how long new faults begin (10m)
   --seed N       what happens, to whom and in which order follows from it (one by the clock)
   --hosts N      how many (3)
+  --sites        host 1 is a public server, and each other host is in a home of its own, behind a NAT
   --faults LIST  only these
   --lasts A-B    how long a fault lasts (3s-12s)
   --patience N   multiply the time limits, on a machine that has much else to do (1)
@@ -39,6 +40,7 @@ const { values } = parseArgs({
     for: { type: 'string', default: '10m' },
     seed: { type: 'string' },
     hosts: { type: 'string', default: '3' },
+    sites: { type: 'boolean', default: false },
     faults: { type: 'string' },
     lasts: { type: 'string' },
     patience: { type: 'string', default: '1' },
@@ -85,9 +87,11 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 
 const withoutDatabase = Database.reason(engine);
 if (withoutDatabase !== undefined) log(`without the database: it ${withoutDatabase}`);
+const layout = Array.from({ length: hosts }, (_, i) => `${i === 0 ? 'public' : 'nat'}:${i + 1}`).join(' ');
 const run = new ChaosRun({
   seed,
   hosts,
+  ...(values.sites ? { sites: layout } : {}),
   forMs,
   lastsMs: { least, most },
   limits: patientLimits(patience),

@@ -17,6 +17,8 @@ import { CONFIG_MAPS, LEASE_PATH, NAMESPACE, Writer } from './writer.js';
 export interface RunOptions {
   readonly seed: number;
   readonly hosts: number;
+  /** As for `scripts/lab up --sites`; one LAN unless told. */
+  readonly sites?: string;
   /** New faults begin for so long. */
   readonly forMs: number;
   readonly kinds?: readonly FaultKind[];
@@ -55,7 +57,7 @@ export class ChaosRun {
   private readonly database: Database | undefined;
 
   constructor(private readonly options: RunOptions) {
-    this.stage = new Stage(options.hosts);
+    this.stage = new Stage(options.hosts, options.sites);
     this.limits = options.limits ?? DEFAULT_LIMITS;
     this.replicas = new Replicas(this.stage.cluster, REPLICAS + (options.database ? 1 : 0));
     this.database = options.database && new Database(this.stage.cluster, options.database);

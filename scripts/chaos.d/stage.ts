@@ -32,10 +32,14 @@ export class Stage {
   /** Agents whose end, should it come, is the doing of the last fault. */
   readonly excused = new Set<Agent>();
 
-  constructor(readonly hosts: number) {}
+  /** `sites`: as for `scripts/lab up --sites`. */
+  constructor(
+    readonly hosts: number,
+    private readonly sites?: string,
+  ) {}
 
   async open(): Promise<void> {
-    await this.cluster.openHosts(this.hosts);
+    await this.cluster.openHosts(this.hosts, this.sites);
     for (const agent of this.cluster.agents) {
       await mkdir(agent.dataDir, { recursive: true });
       await must('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m,mode=0700`, 'skein-chaos', agent.dataDir]);
