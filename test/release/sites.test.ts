@@ -1,6 +1,7 @@
 /** Networks that are too many for CI: clouds, hostile NATs, small MTUs, long links. Run by `scripts/release-check sites`. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -120,6 +121,9 @@ describe('machines anywhere', function () {
       await cluster.startAgents();
       await sites.deploy();
       await sites.allReach();
+      // Packets of full size between the agents, outside the tunnel.
+      const large = { metadata: { name: 'large' }, data: { text: randomBytes(100_000).toString('hex') } };
+      await (await cluster.api(2)).call('POST', '/api/v1/namespaces/default/configmaps', large);
       await eventually(
         'the path MTU is found',
         WAIT_MS,

@@ -59,6 +59,8 @@ export interface NetworkSettings {
   readonly vxlanPort: number;
   /** TCP ports of this machine that pods must reach whatever its firewall says, besides DNS: the API's and the kubelet's. */
   readonly hostPorts: readonly number[];
+  /** TCP ports at which agents talk to each other, outside the tunnels. */
+  readonly agentPorts?: readonly number[];
   /** TCP ports of other machines that must see a pod's own address, because they show pods less than machines. */
   readonly unmasqueradedPorts?: readonly number[];
   /** MTU of pods in bytes; 0: the uplink's, less the overhead unless the mode is `direct`. */

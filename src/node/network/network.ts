@@ -129,6 +129,7 @@ export class NodeNetwork implements Service, PathView {
       vni: options.vni ?? 1,
       vxlanPort: options.vxlanPort ?? 8472,
       hostPorts: options.hostPorts ?? [],
+      agentPorts: options.openPorts ?? [],
       unmasqueradedPorts: options.unmasqueradedPorts ?? [],
       mtu: options.mtu ?? 0,
     };

@@ -20,10 +20,29 @@ interface OwnChain {
 
 export interface FilterSettings extends Pick<
   NetworkSettings,
-  'clusterCidr' | 'bridge' | 'hostPorts' | 'unmasqueradedPorts'
+  'clusterCidr' | 'bridge' | 'hostPorts' | 'unmasqueradedPorts' | 'agentPorts'
 > {
   /** While there is a VXLAN device: the only addresses that may send to it. */
   readonly vxlan?: { readonly port: number; readonly nodes: readonly IpAddress[] } | undefined;
+}
+
+/** Fits a path MTU of 1280. */
+const AGENT_MSS = 1240;
+const LOCAL_NETWORKS = ['10.0.0.0/8', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'].map(requireNetwork);
+
+/**
+ * Between sites, a link may drop large packets without ICMP, and TCP then hangs after its handshake. Both directions are clamped, so
+ * the rules of one machine also serve a machine that is only joining, or a witness.
+ */
+function agentMssChains(ports: readonly number[]): OwnChain[] {
+  if (ports.length === 0) return [];
+  const clamp = ipt`-p tcp -m multiport --ports ${ipt.list(ports, ',')} -m tcp --tcp-flags SYN,RST SYN -j TCPMSS --set-mss ${AGENT_MSS}`;
+  const inbound = LOCAL_NETWORKS.map((network) => ipt`-A SKEIN-MSSIN -s ${network} -j RETURN`);
+  const outbound = LOCAL_NETWORKS.map((network) => ipt`-A SKEIN-MSSOUT -d ${network} -j RETURN`);
+  return [
+    { table: 'mangle', chain: 'SKEIN-MSSIN', hook: 'INPUT', rules: [...inbound, ipt`-A SKEIN-MSSIN ${clamp}`] },
+    { table: 'mangle', chain: 'SKEIN-MSSOUT', hook: 'OUTPUT', rules: [...outbound, ipt`-A SKEIN-MSSOUT ${clamp}`] },
+  ];
 }
 
 const VXLAN_CHAINS = ['SKEIN-VXLANIN', 'SKEIN-VXLANOUT'] as const;
@@ -104,6 +123,7 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
       hook: 'FORWARD',
       rules: [ipt`-A SKEIN-MSS -d ${clusterCidr} -p tcp -m tcp --tcp-flags SYN,RST SYN -j TCPMSS --clamp-mss-to-pmtu`],
     },
+    ...(isIpv6 ? [] : agentMssChains(settings.agentPorts ?? [])),
   ];
 }
 
