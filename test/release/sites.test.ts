@@ -137,6 +137,12 @@ describe('machines anywhere', function () {
         return (await sites.inPod(1, curl)).code === 0;
       });
     });
+  });
+
+  // Not homes: their agents talk through the server, which is then the closest to a majority however far it is.
+  describe('on three servers', () => {
+    const { cluster } = useSites(3, 'public:1 public:2 public:3');
+    const { lab } = cluster;
 
     it('a sequencer that is 80 ms away hands over to a peer that is close to the others', async () => {
       const far = await cluster.holder('api', 1);
