@@ -78,7 +78,10 @@ export class Reconciler {
     const hasIpv6 = await this.applyIpv6(self, plan.ipv6, podMtu, !known);
     if (!known) await this.otherBackend.admit('iptables', settings.clusterCidr, self.podCIDR);
     const retry = routing !== undefined && (await paths?.activate(self, routing)) === true;
-    const needsClamp = routing?.peers.some(({ route }) => (route?.mtu ?? podMtu) < podMtu) ?? false;
+    // The agent's own ports need it before there is any peer: the first join may come over such a link.
+    const needsClamp =
+      (settings.agentPorts ?? []).length > 0 ||
+      (routing?.peers.some(({ route }) => (route?.mtu ?? podMtu) < podMtu) ?? false);
     if (needsClamp && (!known || !this.isClamping)) await this.clampMss(self, hasIpv6);
     if (!known) {
       const advice = await this.firewall.admit(observed.iptables, {
