@@ -118,7 +118,12 @@ describe('machines anywhere', function () {
       await lab.run('second-nic', 2);
       await lab.link(2, { mtu: 1400 });
       await lab.exec(3, ['ip', 'link', 'set', 'eth0', 'mtu', '1280']);
+      cluster.agent(1).env['SKEIN_IPV6_PREFIX'] = 'auto';
       await cluster.startAgents();
+      await eventually('every node has IPv6', WAIT_MS, async () => {
+        const nodes = await (await cluster.api(1)).list('/api/v1/nodes');
+        return nodes.every(({ status }) => status.addresses.some(({ address }: Json) => address.includes(':')));
+      });
       await sites.deploy();
       await sites.allReach();
       // Packets of full size between the agents, outside the tunnel.
