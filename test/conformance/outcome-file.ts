@@ -1,5 +1,6 @@
 /** Outcomes on disk, one a line: a run that was interrupted can go on where it was. They count for one commit and kind of cluster. */
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import type { Outcome } from './run.js';
 
 type Line =
@@ -19,6 +20,7 @@ export class OutcomeFile {
   ) {
     const [head, ...lines] = goOn && existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : [];
     if (head !== of) {
+      mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, `${of}\n`);
       return;
     }
