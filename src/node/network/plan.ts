@@ -104,8 +104,9 @@ export function planNetwork(
   const behind = (peers ?? []).filter(({ name, keepsVxlan }) => nextHops.has(name) || keepsVxlan === true);
   const tunnels = [self.devices?.wireguard, self.devices?.stream].filter((name) => name !== undefined);
   // Without this route, packets for a tunnel that is gone or not yet there would follow the default route in clear text.
-  const guarded =
-    settings.mode === 'wireguard' || tunnels.length > 0 || (peers ?? []).some(({ route }) => route === null);
+  const needsGuard = ({ route }: Peer) =>
+    route === null || route?.carrier === 'wireguard' || route?.carrier === 'stream';
+  const guarded = settings.mode === 'wireguard' || tunnels.length > 0 || (peers ?? []).some(needsGuard);
   const wanted: WantedRoute[] = [
     ...(guarded ? [{ dst: requireNetwork(settings.clusterCidr) }] : []),
     ...routed.flatMap((peer) => wantedRoute(settings, self, mtus, peer)),

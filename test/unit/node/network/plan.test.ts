@@ -55,6 +55,16 @@ describe('the plan of the pod network', () => {
     );
   });
 
+  it('keeps pod traffic off the default route when the device of its tunnel cannot be created', () => {
+    for (const carrier of ['wireguard', 'stream'] as const) {
+      const { ip } = planNetwork(settings, { ...self, devices: {} }, [{ ...far, route: { carrier } }], empty);
+      assert.deepEqual(
+        ip.filter((line) => line.startsWith('route')),
+        ['route replace unreachable 10.244.0.0/16 proto 83'],
+      );
+    }
+  });
+
   it('removes routes of nodes that are gone, but none while the nodes are not known', () => {
     const observed = { ...empty, routes: [{ dst: '10.244.9.0/24', gateway: '192.0.2.9', dev: 'eth0' }] };
     const isRemoval = (line: string) => line === 'route del 10.244.9.0/24 proto 83';
