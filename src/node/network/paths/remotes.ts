@@ -51,6 +51,8 @@ export class Remotes {
   private byId = new Map<string | undefined, Remote>();
   private byAddress = new Map<string, Remote>();
   private readonly keyedFor = new WeakMap<Remote, string | undefined>();
+  /** The highest turn of any dropped pair. When a Node is deleted and registered again, its agent still ignores earlier turns. */
+  private lastTurn = 0;
 
   constructor(private readonly deps: RemotesDeps) {}
 
@@ -95,6 +97,7 @@ export class Remotes {
     this.deps.saved.delete(peer.name);
     const path = isReplaced ? undefined : (saved?.path ?? pathInKernel(peer));
     const remote = newRemote(peer, new Pair(name < peer.name, path));
+    if (remote.pair.leads) remote.pair.turn = this.lastTurn;
     if (saved) Object.assign(remote, { id: saved.id, says: saved.says, endpoint: saved.endpoint });
     if (saved?.mtu && path && !isRelay(path)) remote.mtus.set(path, new MtuSearch(saved.mtu, saved.mtu));
     this.byName.set(peer.name, remote);
@@ -128,6 +131,8 @@ export class Remotes {
     const remote = this.byName.get(name);
     this.byName.delete(name);
     this.deps.saved.delete(name);
-    if (remote) this.deps.onGone(remote);
+    if (!remote) return;
+    if (remote.pair.leads) this.lastTurn = Math.max(this.lastTurn, remote.pair.turn);
+    this.deps.onGone(remote);
   }
 }
