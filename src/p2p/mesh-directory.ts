@@ -10,6 +10,9 @@ const CHANNEL = 'observed-address';
 const ATTRIBUTE = 'observed';
 const MAX_OBSERVED = 4;
 
+/** Without an IPv6 zone, which may be of any length: a neighbour could fill this peer's attributes with it. */
+const isHost = (host: unknown): host is string => typeof host === 'string' && !host.includes('%') && isIP(host) > 0;
+
 export interface StreamTransport extends Transport {
   openStream(to: PeerId, protocol: string): Promise<Duplex>;
   onStream(protocol: string, handler: (from: PeerId, stream: Duplex) => void): () => void;
@@ -103,7 +106,7 @@ export class MeshDirectory implements PeerMesh, Service {
   }
 
   private observed(by: PeerId, host: string): void {
-    if (isIP(host) === 0) return;
+    if (!isHost(host)) return;
     this.reports.delete(by);
     this.reports.set(by, host);
     const latestFirst = new Set([...this.reports.values()].toReversed());
@@ -124,7 +127,7 @@ export class MeshDirectory implements PeerMesh, Service {
       witness: witness === true,
       liveness,
       attributes,
-      observedHosts: hosts.filter((host): host is string => typeof host === 'string' && isIP(host) > 0),
+      observedHosts: hosts.filter(isHost),
       connection: path && { ...path, ...(rttMs === undefined ? {} : { rttMs }) },
     };
   }

@@ -95,9 +95,11 @@ export class PeerExchange implements Service {
   private noteApart(id: string, said: unknown): void {
     const { name, sequencer, digest } = (said ?? {}) as Partial<Record<keyof Announcement, unknown>>;
     if (typeof name !== 'string' || typeof sequencer !== 'string' || typeof digest !== 'string') return;
+    // The name is printed by `skein status`, and anybody who gossips can choose it.
+    if (!/^[a-z0-9.-]{1,253}$/i.test(name)) return;
     const times = (this.apart.get(id)?.times ?? 0) + 1;
     if (times === 1 && this.apart.size >= MAX_PEERS) return;
-    const announcement = { name: name.slice(0, 253), sequencer: sequencer.slice(0, 253), digest: digest.slice(0, 253) };
+    const announcement = { name, sequencer: sequencer.slice(0, 253), digest: digest.slice(0, 253) };
     this.apart.set(id, { announcement, times, atMs: this.deps.clock.monotonicMs() });
   }
 

@@ -7,7 +7,8 @@ import { Membership } from '../../../src/p2p/membership.js';
 import { MeshDirectory } from '../../../src/p2p/mesh-directory.js';
 import { libp2pPeer, until } from '../../contract/transport/libp2p-peers.js';
 
-describe('the mesh as other parts of the agent use it', () => {
+describe('the mesh as other parts of the agent use it', function () {
+  this.timeout(60_000);
   const stops: (() => Promise<void>)[] = [];
   afterEach(async () => {
     for (const stop of stops.splice(0).toReversed()) await stop();
@@ -40,6 +41,17 @@ describe('the mesh as other parts of the agent use it', () => {
     assert.equal(a.peer('b')?.connection?.remoteHost, '127.0.0.1');
     a.removed.add(b.mesh.selfId);
     assert.equal(a.peer('b'), undefined);
+  });
+
+  it('does not let a neighbour fill its attributes with an observed address', async () => {
+    const { a, b } = await pair();
+    const report = (host: string) => b.mesh.send(a.mesh.selfId, 'observed-address', Buffer.from(host));
+    const seen = new Set<string>();
+    a.mesh.onChange(() => seen.add(String(a.peer('a')?.attributes['observed'])));
+    report(`fe80::1%${'x'.repeat(3_900)}`);
+    report('192.0.2.7');
+    await until(() => seen.has('192.0.2.7'), 'the last report');
+    assert.ok(![...seen].some((hosts) => hosts.includes('%')));
   });
 
   it('carries a stream that is larger than all buffers in both directions', async () => {

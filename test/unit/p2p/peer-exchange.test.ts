@@ -101,6 +101,21 @@ describe('peer exchange', () => {
     assert.deepEqual(exchanges[1]?.unconnected(), []);
   });
 
+  it('reports no unconnected peer whose name is not that of a node', async () => {
+    await join('first', []);
+    const sender = network.transport(info('sender'));
+    await sender.start();
+    await clock.run(() => peersOf('first').includes('sender'), { limitMs: 30_000, what: 'connected' });
+    const hints = ['line\nbreak', '\u001B[2J', 'home-2'].map((name, i) => [
+      `far${i}`,
+      [],
+      { name, sequencer: '', digest: '' },
+    ]);
+    sender.send('first' as PeerId, 'peers', pack([...hints, ...hints]));
+    await clock.run(1_000);
+    assert.deepEqual(exchanges[0]?.unconnected(), [{ name: 'home-2', sequencer: '', digest: '' }]);
+  });
+
   it('drops what cannot be read, and hints that are none', async () => {
     await join('first', []);
     const stranger = network.transport(info('stranger'));
