@@ -6,7 +6,10 @@ let loaded: typeof Re2 | undefined;
 
 /** Compiled patterns that are kept; the same few come again and again. */
 const KEPT = 2000;
+/** Of all that are kept: a few characters can compile to thousands. */
+const KEPT_INSTRUCTIONS = 1_000_000;
 const compiled = new Map<string, Re2.RE2JS>();
+let instructions = 0;
 
 /** Throws for a pattern that is not RE2's. */
 export function compilePattern(pattern: string): Re2.RE2JS {
@@ -14,7 +17,12 @@ export function compilePattern(pattern: string): Re2.RE2JS {
   if (known === undefined) {
     loaded ??= createRequire(import.meta.url)('re2js') as typeof Re2;
     known = loaded.RE2JS.compile(pattern);
-    if (compiled.size >= KEPT) compiled.delete(compiled.keys().next().value ?? '');
+    instructions += known.programSize();
+    for (const [oldest, program] of compiled) {
+      if (compiled.size < KEPT && instructions <= KEPT_INSTRUCTIONS) break;
+      compiled.delete(oldest);
+      instructions -= program.programSize();
+    }
     compiled.set(pattern, known);
   }
   return known;

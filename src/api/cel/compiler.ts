@@ -22,6 +22,7 @@ import {
   NULL,
   optionalOf,
   STRING,
+  partsOf,
   substitute,
   TYPE,
   UINT,
@@ -56,6 +57,8 @@ const TYPE_NAMES = new Set([
 ]);
 
 const INT_LIMIT = 2n ** 63n;
+/** Each `.map(x, {x: x})` doubles a type, and with it the time to compare or print it. */
+const MAX_TYPE_PARTS = 256;
 
 export class Compiler implements Builder {
   readonly issues: Issue[] = [];
@@ -77,7 +80,10 @@ export class Compiler implements Builder {
   }
 
   build(expr: Expr, scope: Scope | undefined): Typed {
-    const typed = this.typed(expr, scope);
+    let typed = this.typed(expr, scope);
+    if (partsOf(typed.type, MAX_TYPE_PARTS) > MAX_TYPE_PARTS) {
+      typed = this.fail(expr.at, `the type of this expression has more than ${MAX_TYPE_PARTS} parts`);
+    }
     this.types?.set(expr, typed.type);
     return typed;
   }

@@ -33,7 +33,7 @@ export interface Issue {
 
 /** Characters of one expression; nodes and nesting are limited beside it. */
 export const MAX_EXPRESSION_LENGTH = 100_000;
-const LIMITS = { nodes: 20_000, depth: 250, elements: 2_000, callArguments: 32 };
+const LIMITS = { nodes: 20_000, depth: 250, elements: 2_000, callArguments: 32, nameParts: 32 };
 
 /** Throws nothing: a wrong expression gives its first issue. */
 export function parseExpression(source: string): { expr: Expr } | { issue: Issue } {
@@ -85,11 +85,13 @@ export function hasPart(source: string, test: (part: Expr) => boolean): boolean 
   return false;
 }
 
-/** `a.b.c` of plain selections. */
+/** `a.b.c` of plain selections. It is asked at each link of a chain, so a long one is not followed to its end. */
 export function qualifiedName(expr: Expr): string | undefined {
   const fields: string[] = [];
   let part = expr;
-  for (; part.kind === 'select' && !part.optional; part = part.operand) fields.push(part.field);
+  for (; part.kind === 'select' && !part.optional; part = part.operand) {
+    if (fields.push(part.field) === LIMITS.nameParts) return undefined;
+  }
   return part.kind === 'ident' ? [part.name, ...fields.toReversed()].join('.') : undefined;
 }
 

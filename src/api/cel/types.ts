@@ -101,6 +101,15 @@ export function splitTopLevel(text: string): string[] {
   return parts;
 }
 
+/** How many types it is written with. Counting stops past `limit`: a type can hold one part exponentially often. */
+export function partsOf(type: CelType, limit: number): number {
+  if (limit <= 0) return 1;
+  if (type.kind === 'list' || type.kind === 'optional') return 1 + partsOf(type.element, limit - 1);
+  if (type.kind !== 'map') return 1;
+  const key = partsOf(type.key, limit - 1);
+  return 1 + key + partsOf(type.value, limit - 1 - key);
+}
+
 /** The type as error texts show it. */
 export function formatType(type: CelType): string {
   if (type.kind === 'list') return `list(${formatType(type.element)})`;

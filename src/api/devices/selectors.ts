@@ -3,6 +3,7 @@ import type { SizedType } from '../cel/cost-sizes.js';
 import { compile, maxCost, type CompileResult } from '../cel/environment.js';
 import { quantityValue } from '../cel/library/quantity.js';
 import { semverValue } from '../cel/library/semver.js';
+import { FunctionsWithPatternCosts } from '../cel/pattern-costs.js';
 import { BOOL, DYN, mapOf, objectType, STRING } from '../cel/types.js';
 import { CelObject, LiteralMap, type Value } from '../cel/values.js';
 import { parseQuantity } from '../quantity.js';
@@ -15,6 +16,7 @@ const DEVICE = objectType('kubernetes.DRADevice', {
   capacity: mapOf(STRING, mapOf(STRING, { kind: 'opaque', name: 'kubernetes.Quantity' })),
 });
 const VARIABLES = new Map([['device', DEVICE]]);
+const FUNCTIONS = new FunctionsWithPatternCosts();
 
 const text = (max: number): SizedType => ({ max, min: 2 });
 const map = (key: SizedType, item: SizedType): SizedType => ({ max: 32, min: 2, key, item });
@@ -30,7 +32,7 @@ const DEVICE_SIZE: SizedType = {
 };
 
 export const compileSelector = (expression: string): CompileResult =>
-  compile(expression, { variables: VARIABLES, results: [BOOL] });
+  compile(expression, { variables: VARIABLES, results: [BOOL], functions: FUNCTIONS });
 
 export const selectorCost = (expression: string): number => maxCost(expression, VARIABLES, DEVICE_SIZE);
 

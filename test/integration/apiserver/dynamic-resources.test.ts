@@ -180,6 +180,20 @@ describe('dynamic resource allocation', function () {
     assert.equal((await pod('runs')).metadata.deletionTimestamp, undefined);
   });
 
+  it('refuses a claim whose selectors are too long together', async () => {
+    const selectors = [{ cel: { expression: 'true //'.padEnd(10_000) } }];
+    const spec = (length: number) => ({
+      devices: {
+        requests: Array.from({ length }, (_, i) => ({ name: `r${i}`, exactly: { deviceClassName: 'gpu', selectors } })),
+      },
+    });
+    await create(RESOURCECLAIMS, 'long', { spec: spec(3) });
+    await assert.rejects(create(RESOURCECLAIMS, 'longer', { spec: spec(4) }), /32768 characters/);
+    await assert.rejects(create(RESOURCECLAIMTEMPLATES, 'longer', { spec: { spec: spec(4) } }), /32768 characters/);
+    selectors[0] = { cel: { expression: `device.driver.matches('${'a{1000}'.repeat(20)}')` } };
+    await assert.rejects(create(RESOURCECLAIMS, 'repeated', { spec: spec(1) }), /32768 characters/);
+  });
+
   it('counts devices against a quota, and allows admin access only where the namespace says so', async () => {
     const hard = { 'gpu.deviceclass.resource.k8s.io/devices': '1' };
     await create(QUOTAS, 'devices', { spec: { hard } });

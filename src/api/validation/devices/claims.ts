@@ -1,4 +1,5 @@
 /** Rules of DeviceClass, ResourceClaimTemplate and the spec of ResourceClaim. */
+import { expandedLength } from '../../cel/pattern-costs.js';
 import { MAX_ALLOCATED_DEVICES } from '../../devices/claims.js';
 import { isExtendedResource } from '../../devices/extended-resources.js';
 import { compileSelector, selectorCost } from '../../devices/selectors.js';
@@ -16,6 +17,8 @@ export const MAX_ENTRIES = 32;
 const MAX_ALTERNATIVES = 8;
 const MAX_TOLERATIONS = 16;
 const MAX_EXPRESSION_BYTES = 10 * 1024;
+/** Of all selectors of a claim. They are compiled inside the write, and any user of a namespace can send them. */
+const MAX_CLAIM_EXPRESSION_LENGTH = 32 * 1024;
 const MAX_EXPRESSION_COST = 1_000_000;
 
 type Spec = Sent<resource.ResourceClaimSpec> | undefined;
@@ -135,8 +138,25 @@ function validateConstraint(errors: FieldErrors, at: string, constraint: Sent<re
   if (name !== '' && !name.includes('/')) errors.invalid(`${at}.${kind}`, name, 'must include a domain');
 }
 
+function hasTooLongSelectors(requests: readonly Sent<resource.DeviceRequest>[] = []): boolean {
+  const selectors = requests
+    .flatMap(({ exactly, firstAvailable = [] }) => [exactly, ...firstAvailable])
+    .flatMap((request) => request?.selectors ?? []);
+  let left = MAX_CLAIM_EXPRESSION_LENGTH;
+  // One that is too long by itself has its own error, and is not compiled.
+  return selectors.some(({ cel: { expression = '' } = {} }) => {
+    if (expression.length <= MAX_EXPRESSION_BYTES) left -= expandedLength(expression);
+    return !(left >= 0);
+  });
+}
+
 function validateSpec(errors: FieldErrors, at: string, spec: Spec): void {
   const { requests, constraints, config } = spec?.devices ?? {};
+  if (hasTooLongSelectors(requests)) {
+    const detail = `the selectors may not have more than ${MAX_CLAIM_EXPRESSION_LENGTH} characters together, with the repetitions of regular expressions written out`;
+    errors.forbidden(`${at}.devices.requests`, detail);
+    return;
+  }
   const names = requestNamesOf(spec);
   const request = (field: string, one: Sent<resource.DeviceRequest>) => validateRequest(errors, field, one);
   validateList(errors, `${at}.devices.requests`, requests, MAX_ALLOCATED_DEVICES, request, ({ name }) => name);

@@ -166,6 +166,7 @@ class AllocationSearch {
   private meetsConstraints(pick: Pick): boolean {
     const { claim } = pick.request;
     return (claim.spec?.devices?.constraints ?? []).every((constraint) => {
+      this.step(constraint.requests?.length ?? 0);
       if (!isConcerned(constraint, pick)) return true;
       const name = constraint.matchAttribute ?? constraint.distinctAttribute ?? '';
       const value = attributeOf(pick.device, name);

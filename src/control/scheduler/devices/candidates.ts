@@ -43,6 +43,9 @@ export class AllocationError extends Error {
   readonly code = 'ERR_ALLOCATION';
 }
 
+/** Steps that parsing one quantity counts as. */
+const QUANTITY_STEPS = 4;
+
 export const GAVE_UP = 'gave up trying to allocate devices: too many combinations';
 
 export function spend({ steps }: AllocationContext, count: number): void {
@@ -93,11 +96,16 @@ function alternativeOf(
         !['NoSchedule', 'NoExecute'].includes(taint.effect) ||
         request.tolerations?.some((one) => tolerates(one, taint)),
     );
-  spend(context, devices.length);
+  const asked = Object.keys(request.capacity?.requests ?? {}).length;
+  const paidShares = (device: PoolDevice) => {
+    spend(context, QUANTITY_STEPS * (asked + Object.keys(device.spec.capacity ?? {}).length));
+    return sharesOf(device, request.capacity);
+  };
+  spend(context, 1 + selectors.length + asked + devices.length);
   const fitting = devices.flatMap((device) => {
     const { problem, name: pool } = device.pool;
     if (!wantsAll && (problem !== undefined || !isFree(device))) return [];
-    const shares = isSelected(device) ? sharesOf(device, request.capacity) : undefined;
+    const shares = isSelected(device) ? paidShares(device) : undefined;
     if (shares && problem !== undefined) throw fail(`asks for all devices, but resource pool ${pool} ${problem}`);
     return shares ? { device, shares } : [];
   });

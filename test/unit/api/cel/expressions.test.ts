@@ -220,6 +220,15 @@ describe('CEL expressions', () => {
     assert.ok(budget.spent);
   });
 
+  it('refuses an expression whose type doubles at every step', () => {
+    const doubled = (times: number) => `[1]${'.map(x, {x: x})'.repeat(times)}`;
+    assert.ok(compile(`${doubled(5)} == ${doubled(5)}`, { variables: VARIABLES }).ok);
+    for (const expression of [`${doubled(60)} == 1`, `${doubled(60)} == ${doubled(60)}`]) {
+      const compiled = compile(expression, { variables: VARIABLES });
+      assert.match(compiled.ok ? '' : compiled.message, /has more than 256 parts/);
+    }
+  });
+
   it('refuses expressions that are too long or too deep', () => {
     const long = `'${'a'.repeat(100_001)}' == ''`;
     const deep = `${'('.repeat(1000)}1${')'.repeat(1000)}`;

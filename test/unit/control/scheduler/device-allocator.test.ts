@@ -227,6 +227,28 @@ describe('the device allocator', () => {
     assert.match(cluster(slice(devices)).names(requests(16), { constraints }), /gave up/);
   });
 
+  it('pays for compiling selectors, and only once while they are remembered', () => {
+    const long = (index: number) => ({ cel: { expression: `true // ${String(index).padEnd(10_000)}` } });
+    const requests = [exactly('r', { selectors: Array.from({ length: 8 }, (_, index) => long(index)) })];
+    const { names } = cluster(slice([{ name: 'x' }]));
+    assert.match(names(requests), /cost limit/);
+    assert.equal(names(requests), 'x');
+  });
+
+  it('pays for a regular expression by its compiled size, also for one that is put together at run time', () => {
+    const matching = (pattern: string) =>
+      cluster(slice([{ name: 'x' }])).names([exactly('r', where(`device.driver.matches(${pattern})`))]);
+    assert.equal(matching(String.raw`r'^([a-z]{1,63}\.){2}com$'`), 'x');
+    assert.match(matching(`'' + '${'a{1000}'.repeat(500)}'`), /cost limit/);
+    assert.match(matching(`'' + '(${'a?'.repeat(500)}){1000}'`), /cost limit/);
+  });
+
+  it('pays for the capacities that a request names, at every device', () => {
+    const devices = Array.from({ length: 100 }, (_, index) => ({ name: `d${index}` }));
+    const requests = Object.fromEntries(Array.from({ length: 5_000 }, (_, index) => [`c${index}`, '1']));
+    assert.match(cluster(slice(devices)).names([exactly('r', { capacity: { requests } })]), /gave up/);
+  });
+
   it('makes one request for each container of an extended resource, and lets init containers reuse them', () => {
     const asking = (name: string, count: string) => ({ name, resources: { requests: { 'example.com/gpu': count } } });
     const spec = { initContainers: [asking('init', '3')], containers: [asking('one', '2'), { name: 'none' }] };
