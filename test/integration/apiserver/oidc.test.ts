@@ -153,6 +153,7 @@ describe('OIDC sign-in', function () {
       assert.equal((await whoIs(await provider.token()))?.username, 'alice');
       for (const groups of [['system:masters'], [' system:masters'], ['a\r\nb']]) await refuses({ groups });
       await refuses({ sub: 'system:serviceaccount:kube-system:default' });
+      await refuses({ sub: 'skein:kubelet-client' });
     });
   });
 

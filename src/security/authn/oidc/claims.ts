@@ -9,6 +9,7 @@ import {
 import type { Program } from '../../../api/cel/environment.js';
 import { CostBudget } from '../../../api/cel/evaluation.js';
 import { CelList, fromAnyJson, fromJson, type Value } from '../../../api/cel/values.js';
+import { KUBELET_CLIENT_USER } from '../../../api/node-kinds.js';
 import { ownValue } from '../../../base/own-value.js';
 import { TokenRefusal } from '../authenticator.js';
 import type { UserInfo } from '../user.js';
@@ -37,6 +38,8 @@ function checkName(name: string): void {
   if (name.trimStart().startsWith(RESERVED_PREFIX)) {
     throw refusal(`${JSON.stringify(name)} begins with "${RESERVED_PREFIX}", which is reserved`);
   }
+  // The cluster binds it to every kubelet's API.
+  if (name === KUBELET_CLIENT_USER) throw refusal(`${JSON.stringify(name)} is reserved`);
   if (/\p{Cc}/u.test(name) || name !== name.trim()) {
     throw refusal(`${JSON.stringify(name)} has control characters or surrounding spaces`);
   }
