@@ -13,6 +13,7 @@ export interface MachineFacts {
   readonly osImage: string;
   readonly cpus: number;
   readonly memoryBytes: number;
+  readonly swapBytes?: number;
   readonly ephemeralStorageBytes: number;
   /** Newest readings; a machine under pressure is reported as such. */
   readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
@@ -38,6 +39,7 @@ export async function readMachineFacts(dataDir: string): Promise<Omit<MachineFac
     osImage: osImageOf(await readText('/etc/os-release')),
     cpus: Math.max(1, cpus().length),
     memoryBytes: totalmem(),
+    swapBytes: Number(/^SwapTotal: +(\d+) kB$/m.exec(await readText('/proc/meminfo'))?.[1] ?? 0) * 1024,
     ephemeralStorageBytes: disk.blocks * disk.bsize,
   };
 }

@@ -58,6 +58,7 @@ export const FEATURE_GATES = {
   ),
   MutatingAdmissionPolicy: on(36),
   NodeDeclaredFeatures: on(36, 'core.v1.NodeStatus.declaredFeatures'),
+  NodeSwap: on(36, 'core.v1.NodeSystemInfo.swap'),
   PodLevelResources: on(36, 'core.v1.PodSpec.resources'),
   PodObservedGenerationTracking: on(
     36,

@@ -146,7 +146,11 @@ export class NodeRegistration implements Service {
       {
         // The status repeats conditions and resources of others, who may have changed them meanwhile.
         metadata: { resourceVersion: present.metadata.resourceVersion },
-        status: { ...status, allocatable: replacing(present.status?.allocatable, status.allocatable) },
+        status: {
+          ...status,
+          allocatable: replacing(present.status?.allocatable, status.allocatable),
+          nodeInfo: { ...(present.status?.nodeInfo?.swap ? { swap: null } : {}), ...status.nodeInfo },
+        },
       },
       { subresource: 'status', fieldManager: 'kubelet' },
     );
@@ -228,7 +232,7 @@ export class NodeRegistration implements Service {
   }
 
   private info(version: string | undefined, before: NodeSystemInfo | undefined): NodeSystemInfo {
-    const { machine, runtime } = this.deps;
+    const { client, machine, runtime } = this.deps;
     return {
       architecture: machine.architecture,
       bootID: machine.bootId,
@@ -242,6 +246,7 @@ export class NodeRegistration implements Service {
       machineID: machine.machineId,
       operatingSystem: 'linux',
       osImage: machine.osImage,
+      ...(machine.swapBytes && servesFeature(client, 'NodeSwap') ? { swap: { capacity: machine.swapBytes } } : {}),
       systemUUID: machine.systemUuid,
     };
   }

@@ -23,6 +23,7 @@ describe('the registration of a node', () => {
     osImage: '',
     cpus: 2,
     memoryBytes: 2 ** 30,
+    swapBytes: 0,
     ephemeralStorageBytes: 2 ** 30,
     pressure,
   };
@@ -51,6 +52,14 @@ describe('the registration of a node', () => {
     assert.equal(capacity['memory'], '1Gi');
     for (const amount of Object.values({ ...capacity, ...allocatable }))
       assert.equal(canonicalQuantity(amount), amount);
+  });
+
+  it('reports the capacity of swap, and removes it when there is none', async () => {
+    for (const capacity of [2 ** 33, 0]) {
+      machine.swapBytes = capacity;
+      await turn(20_000);
+      assert.deepEqual(client.all<Node>(NODES)[0]?.status?.nodeInfo?.swap, capacity ? { capacity } : undefined);
+    }
   });
 
   it('makes a Lease that goes with the Node, and writes it no more', async () => {
