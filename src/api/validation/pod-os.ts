@@ -39,13 +39,37 @@ function validateWindowsOptions(errors: FieldErrors, at: string, options: Sent<W
   if (problem) errors.invalid(`${at}.runAsUserName`, runAsUserName, problem);
 }
 
+/** `containers` has each container's path and its own `hostProcess`. */
+function validateHostProcess(
+  errors: FieldErrors,
+  at: string,
+  spec: Sent<PodSpec>,
+  containers: readonly (readonly [string, boolean | undefined])[],
+): void {
+  const ofPod = spec.securityContext?.windowsOptions?.hostProcess;
+  for (const [holder, own] of containers) {
+    if (ofPod === undefined || own === undefined || own === ofPod) continue;
+    const detail = `pod hostProcess value must be identical if both are specified, was ${ofPod}`;
+    errors.invalid(`${holder}.securityContext.windowsOptions.hostProcess`, own, detail);
+  }
+  const count = containers.filter(([, own]) => own ?? ofPod).length;
+  if (count === 0) return;
+  if (count < containers.length)
+    errors.invalid(
+      at,
+      '',
+      'If pod contains any hostProcess containers then all containers must be HostProcess containers',
+    );
+  if (spec.hostNetwork !== true)
+    errors.invalid(`${at}.hostNetwork`, false, 'hostNetwork must be true if pod contains any hostProcess containers');
+}
+
 export function validateOs(errors: FieldErrors, at: string, spec: Sent<PodSpec>): void {
   const os = spec.os?.name;
   if (spec.os !== undefined && errors.present(`${at}.os.name`, os)) errors.oneOf(`${at}.os`, os, ['linux', 'windows']);
   const holders = (['containers', 'initContainers', 'ephemeralContainers'] as const).flatMap((list) =>
     (spec[list] ?? []).map(({ securityContext }, index) => [`${at}.${list}[${index}]`, securityContext] as const),
   );
-  let isHostProcess = false;
   for (const [holder, context] of [[at, spec.securityContext] as const, ...holders]) {
     if (context === undefined) continue;
     const field = `${holder}.securityContext`;
@@ -55,11 +79,13 @@ export function validateOs(errors: FieldErrors, at: string, spec: Sent<PodSpec>)
     if (context.windowsOptions === undefined) continue;
     validateWindowsOptions(errors, `${field}.windowsOptions`, context.windowsOptions);
     if (os === 'linux') errors.forbidden(`${field}.windowsOptions`, 'windows options cannot be set for a linux pod');
-    isHostProcess ||= context.windowsOptions.hostProcess === true;
   }
-  if (isHostProcess && spec.hostNetwork !== true) {
-    errors.invalid(`${at}.hostNetwork`, false, 'hostNetwork must be true if pod contains any hostProcess containers');
-  }
+  validateHostProcess(
+    errors,
+    at,
+    spec,
+    holders.map(([holder, context]) => [holder, context?.windowsOptions?.hostProcess]),
+  );
   if (os !== 'windows') return;
   for (const name of ['hostUsers', 'shareProcessNamespace'] as const) {
     if (spec[name] !== undefined) errors.forbidden(`${at}.${name}`, NOT_ON_WINDOWS);
