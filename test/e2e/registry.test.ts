@@ -52,7 +52,9 @@ describe("the cluster's registry", function () {
     return until(`${name} has run or is refused`, async () => {
       const [status] = JSON.parse(await kubectl('get', 'pod', name, '-n', namespace, '-o', 'json')).status
         .containerStatuses;
-      return (status.state.terminated || status.state.waiting?.message) && status;
+      // A pull that fails while the cluster elects a sequencer is tried again.
+      const { terminated, waiting } = status.state;
+      return (terminated || (namespace !== 'default' && waiting?.message)) && status;
     });
   }
 

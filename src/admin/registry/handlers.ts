@@ -15,6 +15,8 @@ import { headersOf, type Content, type RegistryReader } from '../../node/images/
 import { publish, type PublisherDeps } from './publisher.js';
 import type { RegistryHandlers } from './routes.js';
 
+/** Requests with a body hold no seat of the API's fair queuing, and each may keep a manifest in memory. */
+const MAX_WRITES_PER_NAMESPACE = 64;
 const JSON_TYPE = { 'Content-Type': 'application/json' };
 const ONE_COPY = '299 - "only one machine has this image so far; it is copied as soon as another can take it"';
 
@@ -24,6 +26,9 @@ const reply = ({ response }: RouteCall, status: number, headers: OutgoingHttpHea
 const sum = (sizes: Iterable<number>) => [...sizes].reduce((total, size) => total + size, 0);
 
 export class DistributionApi implements RegistryHandlers {
+  /** Requests in progress other than reads, by namespace. */
+  private readonly writes = new Map<string, number>();
+
   constructor(
     private readonly deps: PublisherDeps & { readonly reader: RegistryReader },
     private readonly maxNamespaceBytes: number,
@@ -36,7 +41,8 @@ export class DistributionApi implements RegistryHandlers {
       if (url.pathname === REGISTRY_ROOT) return reply(call, 200, JSON_TYPE, '{}');
       const path = parseRegistryPath(url.pathname);
       if (!path) throw new RegistryError('NAME_UNKNOWN', "an image's name is NAMESPACE/NAME, in lower case");
-      await this.dispatch(call, path);
+      const isRead = call.request.method === 'GET' || call.request.method === 'HEAD';
+      await (isRead ? this.dispatch(call, path) : this.write(call, path));
     } catch (error) {
       if (!(error instanceof RegistryError) || response.headersSent) throw error;
       reply(call, error.status, JSON_TYPE, call.request.method === 'HEAD' ? '' : error.body);
@@ -61,6 +67,21 @@ export class DistributionApi implements RegistryHandlers {
         sizeBytes: sum(blobsOf([record]).values()),
       }));
     await sendJson(request, response, 200, { items });
+  }
+
+  private async write(call: RouteCall, path: RegistryPath): Promise<void> {
+    const { namespace } = path.repository;
+    const running = this.writes.get(namespace) ?? 0;
+    if (running >= MAX_WRITES_PER_NAMESPACE)
+      throw new RegistryError('TOOMANYREQUESTS', `the namespace ${namespace} has too many pushes in progress`);
+    this.writes.set(namespace, running + 1);
+    try {
+      await this.dispatch(call, path);
+    } finally {
+      const left = (this.writes.get(namespace) ?? 1) - 1;
+      if (left > 0) this.writes.set(namespace, left);
+      else this.writes.delete(namespace);
+    }
   }
 
   private async dispatch(call: RouteCall, path: RegistryPath): Promise<void> {

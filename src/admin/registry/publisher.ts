@@ -12,6 +12,8 @@ import type { Uploads } from './uploads.js';
 
 /** Manifests and tags together. */
 const MAX_RECORDS_PER_NAMESPACE = 2000;
+/** Each takes about 100 bytes in every peer's store, where no ResourceQuota counts it. */
+const MAX_REFERENCES_PER_NAMESPACE = 50_000;
 
 export interface PublisherDeps {
   readonly catalog: Catalog;
@@ -26,6 +28,9 @@ export interface Push {
   readonly bytes: Buffer;
   readonly contentType: string;
 }
+
+const referencesIn = (records: readonly ImageRecord[]) =>
+  records.reduce((sum, one) => sum + (one.kind === 'manifest' ? one.blobs.length + one.manifests.length : 0), 0);
 
 function checkReferences(manifest: ManifestRecord, present: readonly ImageRecord[], uploads: Uploads): void {
   const { namespace, path } = manifest.repository;
@@ -60,10 +65,20 @@ export async function publish(
   const present = await catalog.records(repository.namespace);
   if (present.length >= MAX_RECORDS_PER_NAMESPACE)
     throw new RegistryError('DENIED', `the namespace has ${MAX_RECORDS_PER_NAMESPACE} manifests and tags: delete some`);
+  if (referencesIn([...present, manifest]) > MAX_REFERENCES_PER_NAMESPACE)
+    throw new RegistryError(
+      'DENIED',
+      `the namespace's manifests would list more than ${MAX_REFERENCES_PER_NAMESPACE} layers: delete some`,
+    );
   checkReferences(manifest, present, uploads);
   await store.put(digest, { size: bytes.length, content: Readable.from([bytes]) });
   let isRedundant = true;
-  for (const blob of [...manifest.blobs, manifest]) if (!(await blobs.replicate(blob))) isRedundant = false;
+  for (const blob of [...manifest.blobs, manifest]) {
+    if (await blobs.replicate(blob)) continue;
+    isRedundant = false;
+    if ((await blobs.nearestHolder(blob.digest)) === undefined)
+      throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `no machine that is up has ${blob.digest}: push again`);
+  }
   await catalog.put(manifest);
   if (reference !== digest) await catalog.put({ kind: 'tag', repository, tag: reference, digest });
   uploads.forget(

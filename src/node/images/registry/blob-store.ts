@@ -9,9 +9,9 @@ import { RegistryError } from '../../../api/registry/errors.js';
 import { isDigest } from '../../../api/registry/names.js';
 import { uuid, type Random } from '../../../base/random.js';
 
-/** Less would endanger the store, which is on the same disk. */
-const MIN_FREE_BYTES = 2 * 2 ** 30;
-const CHECK_SPACE_EVERY_BYTES = 64 * 2 ** 20;
+/** Above the default threshold for evicting pods, 2 GiB, by more than concurrent uploads write between two checks. */
+const MIN_FREE_BYTES = 3 * 2 ** 30;
+const CHECK_SPACE_EVERY_BYTES = 8 * 2 ** 20;
 
 export interface Blob {
   readonly size: number;

@@ -20,6 +20,10 @@ const unlessAbsent = (error: unknown) => {
   return undefined;
 };
 
+/** The records of a deleted namespace may outlive it, and are not those of a later namespace of the same name. */
+const isOwnedBy = ({ metadata }: ConfigMap, namespace: Namespace | undefined) =>
+  namespace !== undefined && (metadata.ownerReferences ?? []).some(({ uid }) => uid === namespace.metadata.uid);
+
 export class Catalog {
   constructor(private readonly client: Client) {}
 
@@ -37,12 +41,16 @@ export class Catalog {
   async records(namespace: string): Promise<ImageRecord[]> {
     const labelSelector = `${RECORD_LABEL}=${namespace}`;
     const { items } = await this.client.list<ConfigMap>(CONFIGMAPS, { namespace: RECORD_NAMESPACE, labelSelector });
-    return items.flatMap((map) => recordOf(map) ?? []).filter(({ repository }) => repository.namespace === namespace);
+    const owner = await this.namespace(namespace);
+    return items
+      .filter((map) => isOwnedBy(map, owner))
+      .flatMap((map) => recordOf(map) ?? [])
+      .filter(({ repository }) => repository.namespace === namespace);
   }
 
   /** Throws `NAME_UNKNOWN` unless images can be pushed to the namespace. */
   async uidOf(name: string): Promise<string> {
-    const { metadata } = (await this.client.get<Namespace>(NAMESPACES, '', name).catch(unlessAbsent)) ?? {};
+    const { metadata } = (await this.namespace(name)) ?? {};
     if (metadata?.uid && !metadata.deletionTimestamp) return metadata.uid;
     throw new RegistryError('NAME_UNKNOWN', `there is no namespace ${name}: an image's name begins with its namespace`);
   }
@@ -74,6 +82,10 @@ export class Catalog {
     const map = await this.client
       .get<ConfigMap>(CONFIGMAPS, RECORD_NAMESPACE, recordName(repository, reference))
       .catch(unlessAbsent);
-    return map && recordOf(map);
+    return map && isOwnedBy(map, await this.namespace(repository.namespace)) ? recordOf(map) : undefined;
+  }
+
+  private namespace(name: string): Promise<Namespace | undefined> {
+    return this.client.get<Namespace>(NAMESPACES, '', name).catch(unlessAbsent);
   }
 }

@@ -28,6 +28,8 @@ export class LoopbackRegistry {
       this.answer(request, response).catch((error: unknown) => this.fail(response, error));
     });
     this.server.maxConnections = 256;
+    // Without a listener, a failed accept would end the agent.
+    this.server.on('error', (error) => deps.log.warn("the registry's loopback port failed", { error: error.message }));
   }
 
   /** `host:port`; begins to listen when first asked. Whoever holds the usual port must not be sent the password, so another is taken then. */

@@ -7,15 +7,17 @@ import { createServer, request, type IncomingMessage, type Server } from 'node:h
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { DistributionApi } from '../../../../src/admin/registry/handlers.js';
 import { publish } from '../../../../src/admin/registry/publisher.js';
 import { Uploads } from '../../../../src/admin/registry/uploads.js';
 import { OCI_MANIFEST, type Descriptor } from '../../../../src/api/registry/manifest.js';
 import { parseRegistryPath } from '../../../../src/api/registry/paths.js';
-import { NAMESPACES } from '../../../../src/api/resource.js';
+import { CONFIGMAPS, NAMESPACES } from '../../../../src/api/resource.js';
 import { silentLogger as log } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import type { RouteCall } from '../../../../src/control/apiserver/http/routes.js';
 import { BlobStore } from '../../../../src/node/images/registry/blob-store.js';
 import { Catalog } from '../../../../src/node/images/registry/catalog.js';
 import { BLOB_GRACE_MS, BlobKeeper } from '../../../../src/node/images/registry/keeper.js';
@@ -173,6 +175,72 @@ describe("the cluster's registry", () => {
       await assert.rejects(push('one', { schemaVersion: 2, config: LAYER, layers }), { code: 'MANIFEST_INVALID' });
     await deps.catalog.remove(repository('one'), digest);
     assert.deepEqual(await deps.catalog.records('one'), []);
+  });
+
+  describe('with an image in a namespace', () => {
+    const repository = { namespace: 'one', path: 'one/web' };
+    const bytes = Buffer.from(JSON.stringify({ schemaVersion: 2, config: LAYER, layers: [] }));
+
+    async function pushed() {
+      const client = new MemoryClient({ clock, random });
+      await client.create(NAMESPACES, { metadata: { name: 'one' } });
+      const [catalog, uploads] = [new Catalog(client), new Uploads({ clock, random, store: peer().store })];
+      const deps = { ...peer(), catalog, uploads, reader: localReader(catalog, peer().blobs, () => undefined) };
+      const push = (reference: string) => publish(deps, { repository, reference, bytes, contentType: OCI_MANIFEST });
+      const id = await uploads.begin('one');
+      await uploads.use('one', id, (blob) => blob.append(streamOf('layer'), () => undefined));
+      await uploads.end('one', id, LAYER.digest);
+      await push('1');
+      return { ...deps, client, push };
+    }
+
+    it('hides it from a later namespace of the same name', async () => {
+      const { client } = await pushed();
+      const later = new MemoryClient({ clock, random });
+      await later.create(NAMESPACES, { metadata: { name: 'one' } });
+      for (const record of client.all(CONFIGMAPS)) later.seed(CONFIGMAPS, record);
+      assert.equal(later.all(CONFIGMAPS).length, 2);
+      const reader = localReader(new Catalog(later), peer().blobs, () => undefined);
+      await assert.rejects(reader.manifest(repository, '1'), { code: 'MANIFEST_UNKNOWN' });
+      await assert.rejects(reader.blob(repository, LAYER.digest), { code: 'BLOB_UNKNOWN' });
+    });
+
+    it('refuses a manifest with a layer that no machine has any more', async () => {
+      const { push, catalog } = await pushed();
+      for (const name of NAMES) await peer(name).store.remove(LAYER.digest);
+      await assert.rejects(push('2'), { code: 'MANIFEST_BLOB_UNKNOWN' });
+      await assert.rejects(catalog.resolve(repository, '2'), { code: 'MANIFEST_UNKNOWN' });
+    });
+
+    it('limits the layers that its manifests list', async () => {
+      const { push, catalog } = await pushed();
+      const record = { kind: 'manifest', repository, mediaType: OCI_MANIFEST, manifests: [] } as const;
+      for (let at = 0; at < 200; at++)
+        await catalog.put({ ...record, ...describeText(String(at)), blobs: Array<Descriptor>(250).fill(LAYER) });
+      await assert.rejects(push('2'), /more than 50000 layers/);
+    });
+
+    it('limits its concurrent writes, and not those of other namespaces', async () => {
+      const api = new DistributionApi(await pushed(), Infinity);
+      async function put(namespace: string, upload: Readable): Promise<number> {
+        let status = 0;
+        const writeHead = (code: number) => ({ end: () => (status = code) });
+        await api.serve({
+          url: new URL(`https://peer/v2/${namespace}/web/manifests/2`),
+          request: { method: 'PUT', headers: { 'content-type': OCI_MANIFEST } },
+          response: { setHeader: () => undefined, writeHead },
+          upload,
+        } as unknown as RouteCall);
+        return status;
+      }
+      const stalled = Array.from({ length: 64 }, () => new PassThrough());
+      const answers = Promise.all(stalled.map((upload) => put('one', upload)));
+      assert.equal(await put('one', Readable.from([bytes])), 429);
+      assert.equal(await put('absent', Readable.from([bytes])), 404);
+      for (const upload of stalled) upload.end();
+      assert.deepEqual([...new Set(await answers)], [400]);
+      assert.equal(await put('one', Readable.from([bytes])), 201);
+    });
   });
 
   it('finds the namespace of a path only where the repository is valid', () => {
