@@ -11,7 +11,10 @@ import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { ApiError } from '../../../src/api/errors.js';
+import { EVENTS, NODES } from '../../../src/api/resource.js';
+import type { Event, Node } from '../../../src/api/types/core-v1.js';
 import { certificateApproverController } from '../../../src/control/controllers/certificates/approver.js';
+import type { Informer } from '../../../src/client/informer.js';
 import { certificateCleanerController } from '../../../src/control/controllers/certificates/cleaner.js';
 import { CERTIFICATE_REQUESTS, type Request } from '../../../src/control/controllers/certificates/requests.js';
 import { certificateSignerController } from '../../../src/control/controllers/certificates/signer.js';
@@ -39,6 +42,7 @@ describe('certificate signing requests', function () {
   this.timeout(60_000);
   let cluster: TestCluster;
   const running: Service[] = [];
+  let nodes: Informer<Node>;
   let nodeClients: readonly string[] = [];
 
   before(async () => {
@@ -52,6 +56,7 @@ describe('certificate signing requests', function () {
     };
     const informers = new InformerSet(environment);
     const deps = { ...environment, informers, events: eventRecorders(environment) };
+    nodes = informers.of<Node>(NODES);
     const { ca } = cluster;
     running.push(
       certificateSignerController(deps, {
@@ -142,6 +147,22 @@ describe('certificate signing requests', function () {
     });
     const { status } = await until('kubelet', (one) => one.status?.certificate !== undefined);
     assert.equal(status?.conditions?.[0]?.reason, 'AutoApproved');
+  });
+
+  it('approves no second kubelet under the name of a node that is ready', async () => {
+    nodeClients = ['system:skein'];
+    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+    await cluster.client.create(NODES, { metadata: { name: 'taken' }, status } as Node);
+    while (!nodes.get('', 'taken')) await systemClock.sleep(10);
+    await create('second', {
+      request: (await requestFor('system:node:taken', ['system:nodes'])).request,
+      signerName: 'kubernetes.io/kube-apiserver-client-kubelet',
+      usages: ['digital signature', 'client auth'],
+    });
+    const isRefusal = ({ message = '' }: Event) => message.includes('the node taken is ready');
+    while (!(await cluster.client.list<Event>(EVENTS, {})).items.some(isRefusal)) await systemClock.sleep(10);
+    const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', 'second');
+    assert.deepEqual(request.status?.conditions ?? [], []);
   });
 
   it('refuses bad requests, changed decisions and certificates of administrators', async () => {

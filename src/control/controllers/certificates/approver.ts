@@ -4,6 +4,7 @@
  */
 import { CertificateRequestError, parseRequest, type ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, signerProblem } from '../../../api/certificates/signers.js';
+import { isReady } from '../../../api/readiness.js';
 import { NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -65,8 +66,10 @@ export function certificateApproverController(deps: SharedDeps, options: Certifi
     const self = commonName === user.name && (await options.mayRequest(user, 'selfnodeclient'));
     if (!self && !(await options.mayRequest(user, 'nodeclient'))) return {};
     const node = commonName.slice(NODE_USER.length);
-    if (isPeerNode(nodes.get('', node)))
-      return { problem: `the node ${node} is a peer, which has its own certificate` };
+    const present = nodes.get('', node);
+    if (isPeerNode(present)) return { problem: `the node ${node} is a peer, which has its own certificate` };
+    // The certificate would open the Secrets of that node's pods.
+    if (!self && present && isReady(present)) return { problem: `the node ${node} is ready, so its name is in use` };
     return { approval: `Auto approving ${self ? 'self ' : ''}kubelet client certificate after SubjectAccessReview.` };
   }
 

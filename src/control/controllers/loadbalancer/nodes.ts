@@ -4,13 +4,14 @@ import { linkNetworksOf, linkOf, zoneOf } from '../../../api/node-links.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
+import { isUpstreamKubelet } from '../../../api/node-kinds.js';
 
 export interface NodeState {
   readonly name: string;
   readonly address: string;
   /** That one, and those of other families. */
   readonly addresses: readonly string[];
-  /** Ready, and not excluded from load balancers. */
+  /** Ready, not excluded from load balancers, and run by an agent: only agents announce addresses and serve Ingresses. */
   readonly usable: boolean;
   readonly zone?: string;
   /** Only in a cluster that spans several links. `created` is the Node's time of creation. */
@@ -24,6 +25,7 @@ export function stateOf(node: Node): NodeState {
   const [address = ''] = addresses;
   const excluded =
     (metadata.labels?.[EXCLUDED_FROM_BALANCERS] ?? NOT_IN_CLOUD) !== NOT_IN_CLOUD ||
+    isUpstreamKubelet(metadata.labels) ||
     metadata.deletionTimestamp !== undefined;
   const [link, zone] = [linkOf(node), zoneOf(node)];
   return {

@@ -6,6 +6,7 @@ import type { ConfigMap, Event, Node, Pod, Secret } from '../../../../../src/api
 import { bootstrapTokensController } from '../../../../../src/control/controllers/kubeletnodes/bootstrap-tokens.js';
 import { networkData } from '../../../../../src/control/controllers/kubeletnodes/plan.js';
 import { policyWarningsController } from '../../../../../src/control/controllers/kubeletnodes/policy-warnings.js';
+import { stateOf } from '../../../../../src/control/controllers/loadbalancer/nodes.js';
 import { harness, type Harness } from '../harness.js';
 
 describe('controllers for upstream kubelets', () => {
@@ -31,6 +32,16 @@ describe('controllers for upstream kubelets', () => {
     });
     await h.clock.advance(61_000);
     assert.deepEqual([await data(), h.client.all(SECRETS)], [{ kubeconfig: 'text' }, []]);
+  });
+
+  it('give their nodes no address of a load balancer or an Ingress', () => {
+    const status = {
+      addresses: [{ type: 'InternalIP', address: '192.168.1.2' }],
+      conditions: [{ type: 'Ready', status: 'True' }],
+    };
+    const isUsable = (labels: Record<string, string>) =>
+      stateOf({ metadata: { name: 'n', labels }, status } as Node).usable;
+    assert.deepEqual([isUsable({}), isUsable({ 'skein.dev/kubelet': 'upstream' })], [true, false]);
   });
 
   it('list only well-formed addresses for the script on the nodes', () => {
