@@ -128,6 +128,8 @@ describe('a cloud controller manager', function () {
   });
 
   it('is handed a node that gets the setting later', async () => {
+    // Alone, so that no other peer writes this Node's taints meanwhile.
+    await cloud.stop();
     await home.stop();
     await home.start(MAIN, '--cloud-provider', 'external');
     await until('it is uninitialized', async () => (await taintsOf(home)).includes(UNINITIALIZED));
