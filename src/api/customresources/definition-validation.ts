@@ -80,7 +80,8 @@ function checkSpec(
   if (spec === undefined || isDeepStrictEqual(spec, old?.spec)) return;
   const { group, names } = spec;
   const required = `${names?.plural ?? ''}.${group ?? ''}`;
-  if (metadata.name && metadata.name !== required) {
+  // Its parts are immutable.
+  if (old === undefined && metadata.name && metadata.name !== required) {
     errors.invalid('metadata.name', metadata.name ?? '', 'must be spec.names.plural+"."+spec.group');
   }
   checkGroup(errors, group ?? '');

@@ -263,6 +263,7 @@ export function applyStrategicMergePatch<T extends object>(
   current: T,
   patch: unknown,
 ): T {
+  if (patch === null) return current;
   if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal non-object into Go value');
   return mergeFields(current as Fields, patch, info.schema, 0, new Budget()) as T;
 }

@@ -6,7 +6,7 @@ import type { KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
 import type { CustomResourceDefinition } from '../types/apiextensions-v1.js';
 import type { DaemonSet } from '../types/apps-v1.js';
-import type { PersistentVolume, Pod, ServiceAccount } from '../types/core-v1.js';
+import type { Node, PersistentVolume, Pod, ServiceAccount } from '../types/core-v1.js';
 import type { EndpointSlice } from '../types/discovery-v1.js';
 import { semanticEqual } from './equality.js';
 
@@ -53,8 +53,17 @@ export function deriveFields(info: ResourceInfo, object: KubeObject, old: KubeOb
       }
       return;
     case 'CustomResourceDefinition': {
-      const stored = (object as unknown as CustomResourceDefinition).spec.versions.find(({ storage }) => storage);
-      if (old === undefined && stored) object.status = { storedVersions: [stored.name] };
+      const { spec, status } = object as unknown as CustomResourceDefinition;
+      const stored = spec.versions.find(({ storage }) => storage);
+      if (stored === undefined) return;
+      if (old === undefined) object.status = { storedVersions: [stored.name] };
+      else if (!status?.storedVersions?.length) object.status = { ...status, storedVersions: [stored.name] };
+      return;
+    }
+    case 'Node': {
+      // Left over from dynamic kubelet configuration: only a node that has the field keeps it.
+      const { status } = object as Node;
+      if (status?.config && !(old as Node | undefined)?.status?.config) delete status.config;
       return;
     }
     default:

@@ -1,9 +1,9 @@
 /** Rules of changes to pods (core/v1 `ValidatePodUpdate`): little may change once a pod exists. */
 import type { DeepReadonly } from '../object.js';
-import { semanticEqual, strictEqual } from '../strategy/equality.js';
+import { strictEqual } from '../strategy/equality.js';
 import type { NodeSelectorRequirement, Pod, PodSpec, Toleration } from '../types/core-v1.js';
 import { lineDifference } from './difference.js';
-import { validatePodClaimStatuses } from './devices/pods.js';
+import { validateDeviceHealthNames, validatePodClaimStatuses } from './devices/pods.js';
 import type { FieldErrors } from './field-errors.js';
 import { validatePodAnnotationsUpdate } from './pod-annotations.js';
 
@@ -42,7 +42,7 @@ function withOldMutable(spec: ReadSpec, old: ReadSpec): Record<string, unknown> 
     const { nodeAffinity: _now, ...affinity } = spec.affinity ?? {};
     const nodeAffinity = old.affinity?.nodeAffinity;
     compared['affinity'] = { ...affinity, ...(nodeAffinity === undefined ? {} : { nodeAffinity }) };
-    if (semanticEqual(compared['affinity'], old.affinity)) keep('affinity');
+    if (strictEqual(compared['affinity'], old.affinity)) keep('affinity');
   }
   return compared;
 }
@@ -131,6 +131,7 @@ export function validatePodStatusUpdate(errors: FieldErrors, pod: DeepReadonly<P
   const [now, before] = [pod.status?.qosClass, old.status?.qosClass];
   if (now && before && now !== before) errors.immutable('status.qosClass', now);
   validatePodClaimStatuses(errors, pod);
+  validateDeviceHealthNames(errors, pod);
 }
 
 /** Ephemeral containers are only ever added. */

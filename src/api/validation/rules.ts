@@ -136,6 +136,7 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   },
   'apps/StatefulSet': {
     ...rules(workloads.validateStatefulSet, workloads.validateStatefulSetUpdate),
+    create: rule(workloads.validateNewStatefulSet),
     status: rule(statuses.validateReplicasStatus),
   },
   'autoscaling/HorizontalPodAutoscaler': { rule: asV2, status: rule(validateAutoscalerStatus) },
@@ -206,6 +207,7 @@ export const RULES: Readonly<Record<string, KindRules>> = {
   },
   'storage.k8s.io/VolumeAttachment': {
     ...rules(storage.validateVolumeAttachment, storage.validateVolumeAttachmentUpdate),
+    create: rule(storage.validateNewVolumeAttachment),
     status: rule(storage.validateVolumeAttachmentStatus),
   },
 };

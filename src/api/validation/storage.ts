@@ -59,12 +59,22 @@ export function validateStorageClassUpdate(
 /** The name of a CSI driver, which is also that of the CSIDriver object. */
 export function validateDriverName(errors: FieldErrors, field: string, name: string): void {
   if (name === '') errors.required(field);
+  validateDriverSyntax(errors, field, name);
+}
+
+function validateDriverSyntax(errors: FieldErrors, field: string, name: string): void {
   if (name.length > MAX_DRIVER_NAME) errors.tooLong(field, MAX_DRIVER_NAME);
   for (const detail of dns1123Subdomain(name.toLowerCase())) errors.invalid(field, name, detail);
 }
 
+/** The spec is immutable, so its names are checked once. */
+export function validateNewVolumeAttachment(errors: FieldErrors, { spec }: Sent<VolumeAttachment>): void {
+  validateDriverSyntax(errors, 'spec.attacher', spec?.attacher ?? '');
+  errors.givenName('spec.source.persistentVolumeName', spec?.source?.persistentVolumeName, dns1123Subdomain);
+}
+
 export function validateVolumeAttachment(errors: FieldErrors, { spec }: Sent<VolumeAttachment>): void {
-  validateDriverName(errors, 'spec.attacher', spec?.attacher ?? '');
+  if (!spec?.attacher) errors.required('spec.attacher');
   const { inlineVolumeSpec, persistentVolumeName } = spec?.source ?? {};
   const both = 'must specify exactly one of inlineVolumeSpec and persistentVolumeName';
   if (inlineVolumeSpec === undefined && persistentVolumeName === undefined) errors.required('spec.source', both);
@@ -72,7 +82,6 @@ export function validateVolumeAttachment(errors: FieldErrors, { spec }: Sent<Vol
   else if (persistentVolumeName === '') {
     errors.required('spec.source.persistentVolumeName', 'must specify non empty persistentVolumeName');
   }
-  errors.givenName('spec.source.persistentVolumeName', persistentVolumeName, dns1123Subdomain);
   errors.check('spec.nodeName', spec?.nodeName ?? '', dns1123Subdomain);
 }
 

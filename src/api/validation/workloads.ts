@@ -87,10 +87,17 @@ export function validateReplicationController(
   validateEndlessTemplate(errors, 'spec.template', spec.template, 'ReplicationController');
 }
 
+/** The immutable parts, of which an update says only that they changed. */
+export function validateNewStatefulSet(errors: FieldErrors, { spec }: DeepReadonly<StatefulSet>): void {
+  errors.optionalName('spec.serviceName', spec?.serviceName, dns1123Label);
+  spec?.volumeClaimTemplates?.forEach((claim, index) =>
+    validateClaimSpec(errors, `spec.volumeClaimTemplates[${index}].spec`, claim.spec ?? {}),
+  );
+}
+
 export function validateStatefulSet(errors: FieldErrors, { spec }: DeepReadonly<StatefulSet>): void {
   errors.nonNegative('spec.replicas', spec?.replicas);
   errors.nonNegative('spec.minReadySeconds', spec?.minReadySeconds);
-  errors.optionalName('spec.serviceName', spec?.serviceName, dns1123Label);
   errors.nonNegative('spec.updateStrategy.rollingUpdate.partition', spec?.updateStrategy?.rollingUpdate?.partition);
   if (spec?.updateStrategy?.type === 'OnDelete' && spec.updateStrategy.rollingUpdate !== undefined) {
     errors.invalid(
@@ -116,9 +123,6 @@ export function validateStatefulSet(errors: FieldErrors, { spec }: DeepReadonly<
   }
   errors.nonNegative('spec.ordinals.start', spec?.ordinals?.start);
   const templates = spec?.volumeClaimTemplates ?? [];
-  templates.forEach((claim, index) =>
-    validateClaimSpec(errors, `spec.volumeClaimTemplates[${index}].spec`, claim.spec ?? {}),
-  );
   // Claim templates become volumes of the same name in each pod.
   const names = new Set(templates.map(({ metadata }) => metadata?.name ?? ''));
   const claims = [...names].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));

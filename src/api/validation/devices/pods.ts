@@ -81,3 +81,23 @@ export function validatePodClaimStatuses(errors: FieldErrors, { spec, status }: 
     errors.check(`${field}.requestName`, requestName, dns1123Label);
   });
 }
+
+/** A container reports the health of resources that it requests, or of claims. */
+export function validateDeviceHealthNames(errors: FieldErrors, { spec, status }: Sent<Pod>): void {
+  const lists = [
+    ['containerStatuses', spec?.containers],
+    ['initContainerStatuses', spec?.initContainers],
+  ] as const;
+  for (const [list, containers = []] of lists) {
+    const resources = new Map(containers.map((container) => [container.name, container.resources]));
+    status?.[list]?.forEach(({ name: container, allocatedResourcesStatus = [] }, index) => {
+      if (!resources.has(container)) return;
+      const { requests = {}, limits = {} } = resources.get(container) ?? {};
+      allocatedResourcesStatus.forEach(({ name = '' }, at) => {
+        if (name.startsWith('claim:') || Object.hasOwn(requests, name) || Object.hasOwn(limits, name)) return;
+        const field = `status.${list}[${index}].allocatedResourcesStatus[${at}].name`;
+        errors.invalid(field, name, "must match one of the container's resource requests");
+      });
+    });
+  }
+}

@@ -9,6 +9,8 @@ export interface Representation {
   readonly as: 'object' | 'table' | 'partial';
   /** The version of `meta.k8s.io` for tables and partial metadata. */
   readonly metaVersion: 'v1' | 'v1beta1';
+  /** Of partial metadata: whether the client named the list kind. */
+  readonly isList?: boolean;
 }
 
 /** What an endpoint has to offer. */
@@ -74,7 +76,7 @@ function representationOf({ type, parameters }: MediaType, offer: Offer): Repres
     return { format, as: 'table', metaVersion: version };
   }
   if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList') {
-    return { format, as: 'partial', metaVersion: version };
+    return { format, as: 'partial', metaVersion: version, isList: as === 'PartialObjectMetadataList' };
   }
   return undefined;
 }
@@ -88,6 +90,13 @@ export function negotiate(header: string | undefined, offer: Offer = {}): Repres
     if (found) return found;
   }
   throw new ApiError(406, 'NotAcceptable', `only the following media types are accepted: ${ACCEPTED}`);
+}
+
+/** Throws a 406 when the client asked for the metadata of a list and gets one object of `kind`, or the other way round. */
+export function checkPartialKind({ as, isList }: Representation, answer: 'object' | 'list', kind: string): void {
+  if (as !== 'partial' || isList === (answer === 'list')) return;
+  const [asked, actual] = isList ? ['PartialObjectMetadataList', 'not a list'] : ['PartialObjectMetadata', 'a list'];
+  throw new ApiError(406, 'NotAcceptable', `you requested ${asked}, but the requested object is ${actual} (${kind})`);
 }
 
 /** How what is always shown whole is encoded, failures above all: JSON when the client accepts none, as that would hide them. */

@@ -23,6 +23,7 @@ import { unknownPath } from '../unknown-path.js';
 import { creatableOnUpdate } from '../writes/kind-rules.js';
 import type { DeleteParameters, PatchKind, WriteRequest, WriteVerb } from '../writes/write-request.js';
 import { FlushSchedule } from './flush-schedule.js';
+import { checkPartialKind } from './negotiation.js';
 import { representationFor, sendList, sendOne, type ListedObjects } from './object-response.js';
 import { isTrue, type ApiVerb, type ResourcePath } from './request-info.js';
 import { sendStatus, warningHeader } from './response.js';
@@ -180,6 +181,7 @@ export class ResourceHandler {
       path.name,
       query.get('resourceVersion') ?? undefined,
     );
+    checkPartialKind(shown, 'object', info.kind);
     const view = subresource === 'scale' ? toScale(info, object) : object;
     await sendOne(call, 200, view, shown, this.deps.clock.nowMs());
   }
@@ -199,6 +201,7 @@ export class ResourceHandler {
     const { query, path, info } = call;
     if (!info.verbs.includes('list')) throw methodNotAllowed();
     const shown = representationFor(call);
+    checkPartialKind(shown, 'list', info.listKind);
     if (query.get('sendInitialEvents') !== null) {
       throw invalid({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', [
         {
@@ -221,6 +224,8 @@ export class ResourceHandler {
     });
     const metadata = {
       resourceVersion: String(result.revision),
+      // Kubernetes writes an empty token in lists of custom resources.
+      ...(info.custom ? { continue: '' } : {}),
       ...(result.continueToken === undefined ? {} : { continue: result.continueToken }),
       ...(result.remaining === undefined ? {} : { remainingItemCount: result.remaining }),
     };
@@ -279,6 +284,7 @@ export class ResourceHandler {
       ...(patch === undefined ? {} : { patch }),
       ...this.creationRefusal(call, patch),
     };
+    const before = this.deps.store.revision;
     const reply = verb === 'deletecollection' ? await this.deletePieces(submitted) : await this.submit(submitted);
     // These replace the header that is set already.
     const warnings = [...new Set([deprecationOf(info) ?? [], reply.warnings].flat())];
@@ -290,7 +296,9 @@ export class ResourceHandler {
       return sendStatus(request, response, reply.code, reply.body as object, { warnings, headers });
     }
     if (verb === 'deletecollection' && failure.kind === info.listKind) {
-      return sendList(call, reply.body as unknown as ListedObjects, shown, this.deps.clock.nowMs(), warnings);
+      // A watch from the list's version sees the deletions.
+      const list = { ...(reply.body as unknown as ListedObjects), metadata: { resourceVersion: String(before) } };
+      return sendList(call, list, shown, this.deps.clock.nowMs(), warnings);
     }
     const object = await this.inVersion(info, reply.body as KubeObject);
     return sendOne(call, reply.code, object, shown, this.deps.clock.nowMs(), warnings);

@@ -16,6 +16,7 @@ import type { ObjectReads } from '../reads/object-reads.js';
 import { connectionText } from './connection-text.js';
 import { dialWithin } from '../../../base/dial-timeout.js';
 import { forwardedHeaders, forwardExchange, tunnelExchange } from './forwarding.js';
+import { checkLogOptions } from './log-options.js';
 import type { ResolverDeps } from './service-resolver.js';
 import {
   forwardedFor,
@@ -69,6 +70,7 @@ export class NodeProxy {
       return;
     }
     const isLog = path.resource === 'pods' && path.subresource === 'log';
+    if (isLog) checkLogOptions(path.name, url.searchParams);
     if (isLog && !(await this.hasHost(path, url))) {
       // Nothing has been said yet, which is no failure.
       response.writeHead(204).end('');
