@@ -9,7 +9,8 @@
  * | suspect | a third peer has lost it too, none vouches for `askMs`   | dead    |
  * | suspect | nobody vouched for it for `confirmMs`                    | dead    |
  *
- * On a long link, `timeoutMs` is extended by the member's `slackMs`, and `confirmMs` by a quarter of that.
+ * On a long link, `timeoutMs` is extended by the member's `slackMs`, and `confirmMs` by a quarter of that. A member that fell silent
+ * together with its relay gets `rerouteMs` to connect through another.
  *
  * A third peer that still hears a suspect vouches for it: it stays suspect (which counts as alive) as long as that goes
  * on, and what is meant for it can take the way over that third one. A connection that stays silent meanwhile is given up,
@@ -24,6 +25,8 @@ export interface MembershipTiming {
   readonly timeoutMs: number;
   /** How long a suspect that nobody vouches for is still not taken for dead, in milliseconds. */
   readonly confirmMs: number;
+  /** How long after it was last heard or vouched for a member whose relay has failed is still not dead, in milliseconds. */
+  readonly rerouteMs: number;
   /** How often others are asked about a suspect, in milliseconds. */
   readonly askMs: number;
   /** How many others are asked at a time. */
@@ -37,6 +40,8 @@ export interface MemberState {
   liveness: Liveness;
   sinceMs: number;
   connected: boolean;
+  /** The relay of its current or last connection. */
+  relay: PeerId | undefined;
   lastHeardMs: number;
   /** Added to the timeouts for a long link; see `link-delay.ts`. */
   slackMs: number;
@@ -56,7 +61,7 @@ export interface MembershipState {
 }
 
 export type MembershipEvent =
-  | { readonly type: 'connected'; readonly peer: PeerInfo }
+  | { readonly type: 'connected'; readonly peer: PeerInfo; readonly relay?: PeerId | undefined }
   | { readonly type: 'disconnected'; readonly id: PeerId }
   | { readonly type: 'refused'; readonly id: PeerId }
   | { readonly type: 'heard'; readonly id: PeerId; readonly slackMs?: number | undefined }
@@ -109,7 +114,7 @@ export function decide(
   nowMs: number,
   timing: MembershipTiming,
 ): MembershipAction[] {
-  if (event.type === 'connected') return connected(state, event.peer, nowMs);
+  if (event.type === 'connected') return connected(state, event.peer, event.relay, nowMs);
   if (event.type === 'tick') return tick(state, nowMs - event.dueMs, event.watched, nowMs, timing);
   const member = state.members.get(event.type === 'opinion' ? event.about : event.id);
   if (!member) return [];
@@ -135,13 +140,19 @@ export function decide(
   }
 }
 
-function connected(state: MembershipState, peer: PeerInfo, nowMs: number): MembershipAction[] {
+function connected(
+  state: MembershipState,
+  peer: PeerInfo,
+  relay: PeerId | undefined,
+  nowMs: number,
+): MembershipAction[] {
   const present = state.members.get(peer.id);
   if (!present) {
     const rest = { liveness: 'alive', sinceMs: nowMs, connected: true, lastHeardMs: nowMs } as const;
     state.members.set(peer.id, {
       peer,
       ...rest,
+      relay,
       slackMs: 0,
       closedWhileHeard: false,
       deadlineMs: 0,
@@ -153,6 +164,7 @@ function connected(state: MembershipState, peer: PeerInfo, nowMs: number): Membe
   }
   present.peer = peer;
   present.connected = true;
+  present.relay = relay;
   present.closedWhileHeard = false;
   present.lastHeardMs = nowMs;
   revive(present, nowMs);
@@ -247,6 +259,8 @@ function tick(
   }
   const actions: MembershipAction[] = [];
   for (const member of state.members.values()) {
+    if (member.liveness === 'suspect' && nowMs >= member.deadlineMs && awaitsNewRelay(state, member, nowMs, timing))
+      member.deadlineMs = nowMs + timing.askMs;
     const isOverdue = nowMs - member.lastHeardMs >= timing.timeoutMs + member.slackMs;
     if (member.liveness === 'alive' && watched(member.peer.id) && isOverdue)
       actions.push(...suspect(state, member, nowMs, timing));
@@ -259,6 +273,22 @@ function tick(
     }
   }
   return actions;
+}
+
+/**
+ * Its silence is explained by its relay's, and there is another peer to connect through. Vouching alone is too fragile for that time:
+ * one late answer would end it, and so would the word of a peer that depended on the same relay.
+ */
+function awaitsNewRelay(state: MembershipState, member: MemberState, nowMs: number, timing: MembershipTiming): boolean {
+  const relay = member.relay === undefined ? undefined : state.members.get(member.relay);
+  if (!relay || nowMs - Math.max(member.lastHeardMs, member.vouchedMs) >= timing.rerouteMs) return false;
+  const hasFailed =
+    relay.liveness !== 'alive' ||
+    relay.sinceMs > member.lastHeardMs ||
+    nowMs - relay.lastHeardMs >= timing.timeoutMs / 2;
+  return (
+    hasFailed && [...state.members.values()].some((other) => other.liveness === 'alive' && other.relay === undefined)
+  );
 }
 
 const confirmMs = ({ slackMs }: MemberState, timing: MembershipTiming) => timing.confirmMs + slackMs / 4;

@@ -38,6 +38,8 @@ export interface MembershipOptions extends Partial<MembershipTiming> {
 export const DEFAULT_TIMING: MembershipTiming = {
   timeoutMs: 1_100,
   confirmMs: 300,
+  // No longer than a silent peer on a long link gets, which the write leases of volumes allow for.
+  rerouteMs: 3_000,
   askMs: 40,
   askPeers: 3,
   maxDead: 256,
@@ -101,6 +103,7 @@ export class Membership implements Service, MembershipView {
     this.timing = {
       timeoutMs: options.timeoutMs ?? DEFAULT_TIMING.timeoutMs,
       confirmMs: options.confirmMs ?? DEFAULT_TIMING.confirmMs,
+      rerouteMs: options.rerouteMs ?? DEFAULT_TIMING.rerouteMs,
       askMs: options.askMs ?? DEFAULT_TIMING.askMs,
       askPeers: options.askPeers ?? DEFAULT_TIMING.askPeers,
       maxDead: options.maxDead ?? DEFAULT_TIMING.maxDead,
@@ -123,7 +126,7 @@ export class Membership implements Service, MembershipView {
       this.transport.subscribe({
         onConnected: (peer) => {
           this.delays.set(peer.id, new LinkDelay());
-          this.feed({ type: 'connected', peer });
+          this.feed({ type: 'connected', peer, relay: this.transport.pathOf(peer.id)?.relay });
           this.heartbeat(peer.id, this.own);
         },
         onDisconnected: (peer) => {

@@ -59,6 +59,7 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
   ['Writers that a document tracks', count(MAX_WRITERS)],
   ['Missing heartbeats', time(DEFAULT_TIMING.timeoutMs)],
   ['Suspicion without', time(DEFAULT_TIMING.confirmMs)],
+  ['Time for a peer whose relay has failed', time(DEFAULT_TIMING.rerouteMs)],
   ['Batching of pod startup Events', time(EVENT_WAIT_MS), time(MAX_EVENT_WAIT_MS), count(MAX_GATHERED)],
   ['Cache of encoded objects', `${RECENT_BYTES / 2 ** 20} MiB`],
   ['Dead peers remembered', count(DEFAULT_TIMING.maxDead)],

@@ -3,16 +3,22 @@ import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { Membership, type MembershipOptions } from '../../../src/p2p/membership.js';
 import type { Liveness } from '../../../src/p2p/membership-view.js';
-import type { PeerId } from '../../../src/p2p/transport.js';
+import type { PeerId, Transport } from '../../../src/p2p/transport.js';
 import { SimClock, type PeerClock } from '../../../src/testing/sim-clock.js';
 import { SimNetwork, type SimNetworkOptions } from '../../../src/testing/sim-network.js';
 
 const id = (index: number) => `p${String(index).padStart(2, '0')}` as PeerId;
 
-async function cluster(count: number, options: MembershipOptions = {}, net: Partial<SimNetworkOptions> = {}) {
+async function cluster(
+  count: number,
+  options: MembershipOptions = {},
+  net: Partial<SimNetworkOptions> = {},
+  apart: readonly (readonly [number, number])[] = [],
+) {
   const clock = new SimClock();
   const network = new SimNetwork({ clock, random: seededRandom(count), ...net });
-  const peers: { membership: Membership; clock: PeerClock }[] = [];
+  for (const [a, b] of apart) network.separate(id(a), id(b));
+  const peers: { membership: Membership; clock: PeerClock; transport: Transport }[] = [];
   const log: string[] = [];
   const add = async (index: number) => {
     const own = clock.skewed(index * 1000);
@@ -28,7 +34,7 @@ async function cluster(count: number, options: MembershipOptions = {}, net: Part
     });
     await membership.start();
     await transport.start();
-    peers[index] = { membership, clock: own };
+    peers[index] = { membership, clock: own, transport };
   };
   for (let i = 0; i < count; i++) await add(i);
   const liveness = (at: number, of: number) => peers[at]!.membership.members().find((m) => m.id === id(of))?.liveness;
@@ -119,6 +125,50 @@ describe('Membership', () => {
       const tookMs = await untilSeen(0, 'dead');
       assert.ok(tookMs <= 500 + 2 * standstillMs, `${standstillMs} ms: ${tookMs} ms`);
     }
+  });
+
+  describe('of two peers that talk through one of two relays', () => {
+    async function relayed() {
+      const all = await cluster(4, {}, { relays: true }, [[2, 3]]);
+      const relayId = () => all.peers[2]!.transport.pathOf(id(3))?.relay;
+      const [relay, spare] = relayId() === id(0) ? [0, 1] : [1, 0];
+      assert.equal(relayId(), id(relay));
+      return { ...all, relay, spare, relayId };
+    }
+
+    it('keeps both alive when the relay dies, even if the other relay or one of them stalls meanwhile', async () => {
+      for (const silent of [true, false])
+        for (const stalled of ['spare', 'end'])
+          for (let afterMs = 0; afterMs <= 1_600; afterMs += 200) {
+            const { clock, network, peers, log, crash, relay, spare, relayId } = await relayed();
+            const who = stalled === 'spare' ? spare : 3;
+            crash(relay, silent);
+            await clock.run(afterMs);
+            network.freeze(id(who), 750);
+            peers[who]!.clock.freeze(750);
+            await clock.run(6_000);
+            const deaths = log.filter((line) => line.endsWith('dead') && !line.includes(id(relay)));
+            assert.deepEqual(deaths, [], JSON.stringify({ silent, stalled, afterMs }));
+            assert.equal(relayId(), id(spare));
+          }
+    }).timeout(60_000);
+
+    it('sees one as dead within 1.5 s while the relay works, and within 3.1 s if it died with the relay', async () => {
+      for (const withRelay of [false, true]) {
+        const { crash, untilSeen, relay } = await relayed();
+        if (withRelay) crash(relay, true);
+        crash(3, true);
+        const tookMs = await untilSeen(3, 'dead', [2]);
+        assert.ok(tookMs <= (withRelay ? 3_100 : 1_500), `${tookMs} ms`);
+      }
+    });
+
+    it('does not wait for a new relay when no peer is left to be one', async () => {
+      const { crash, untilSeen } = await relayed();
+      for (const index of [0, 1]) crash(index, true);
+      const tookMs = await untilSeen(3, 'dead', [2]);
+      assert.ok(tookMs <= 1_500, `${tookMs} ms`);
+    });
   });
 
   it('splits and heals', async () => {
