@@ -165,9 +165,9 @@ export class Kernel {
   }
 
   /** Clamps the TCP segment size to each route's MTU. Apart from the other rules, because the kernel may lack the module. */
-  async clampMss(program: Program, clusterCidr: string, podCidr: string): Promise<void> {
+  async clampMss(program: Program, clusterCidr: string, podCidr: string, clampsPods: boolean): Promise<void> {
     const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle']);
-    const input = planIptables({ ...this.settings, clusterCidr }, podCidr, saved, ['mangle']);
+    const input = planIptables({ ...this.settings, clusterCidr, clampsPods }, podCidr, saved, ['mangle']);
     if (input) await runOrThrow(this.command, `${program}-restore`, ['--noflush', '-w', '5'], { input });
   }
 

@@ -5,7 +5,7 @@
  * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this machine itself, DNS
  * above all, is delivered (INPUT).
  */
-import { hostNetwork, requireNetwork, type IpAddress } from '../../base/ip-address.js';
+import { hostNetwork, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
 import { ipt, iptablesComment, type Iptables } from '../../host/network-languages.js';
 import { PROBE_PORTS, TUNNEL_PREFIX, type NetworkSettings } from './model.js';
 
@@ -24,6 +24,8 @@ export interface FilterSettings extends Pick<
 > {
   /** While there is a VXLAN device: the only addresses that may send to it. */
   readonly vxlan?: { readonly port: number; readonly nodes: readonly IpAddress[] } | undefined;
+  /** Some route has a lower MTU than the pods. Only then do forwarded packets pass the mangle table. */
+  readonly clampsPods?: boolean;
 }
 
 /** Fits a path MTU of 1280. */
@@ -43,6 +45,11 @@ function agentMssChains(ports: readonly number[]): OwnChain[] {
     { table: 'mangle', chain: 'SKEIN-MSSIN', hook: 'INPUT', rules: [...inbound, ipt`-A SKEIN-MSSIN ${clamp}`] },
     { table: 'mangle', chain: 'SKEIN-MSSOUT', hook: 'OUTPUT', rules: [...outbound, ipt`-A SKEIN-MSSOUT ${clamp}`] },
   ];
+}
+
+function podMssChain(clusterCidr: IpNetwork): OwnChain {
+  const clamp = ipt`-A SKEIN-MSS -d ${clusterCidr} -p tcp -m tcp --tcp-flags SYN,RST SYN -j TCPMSS --clamp-mss-to-pmtu`;
+  return { table: 'mangle', chain: 'SKEIN-MSS', hook: 'FORWARD', rules: [clamp] };
 }
 
 const VXLAN_CHAINS = ['SKEIN-VXLANIN', 'SKEIN-VXLANOUT'] as const;
@@ -117,12 +124,7 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
         ipt`-A SKEIN-POSTROUTING -s ${podCidr} -m comment --comment "pods leaving the cluster" -j MASQUERADE --random-fully`,
       ],
     },
-    {
-      table: 'mangle',
-      chain: 'SKEIN-MSS',
-      hook: 'FORWARD',
-      rules: [ipt`-A SKEIN-MSS -d ${clusterCidr} -p tcp -m tcp --tcp-flags SYN,RST SYN -j TCPMSS --clamp-mss-to-pmtu`],
-    },
+    ...(settings.clampsPods ? [podMssChain(clusterCidr)] : []),
     ...(isIpv6 ? [] : agentMssChains(settings.agentPorts ?? [])),
   ];
 }

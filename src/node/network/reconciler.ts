@@ -42,7 +42,7 @@ export class Reconciler {
   private readonly firewall: Firewall;
   /** An observation whose iptables rules needed no change. */
   private settled: Observed | undefined;
-  private isClamping = false;
+  private isClampingPods = false;
   private readonly warnings = new Map<string, string | undefined>();
 
   constructor(
@@ -78,11 +78,10 @@ export class Reconciler {
     const hasIpv6 = await this.applyIpv6(self, plan.ipv6, podMtu, !known);
     if (!known) await this.otherBackend.admit('iptables', settings.clusterCidr, self.podCIDR);
     const retry = routing !== undefined && (await paths?.activate(self, routing)) === true;
+    const clampsPods = routing?.peers.some(({ route }) => (route?.mtu ?? podMtu) < podMtu) ?? false;
     // The agent's own ports need it before there is any peer: the first join may come over such a link.
-    const needsClamp =
-      (settings.agentPorts ?? []).length > 0 ||
-      (routing?.peers.some(({ route }) => (route?.mtu ?? podMtu) < podMtu) ?? false);
-    if (needsClamp && (!known || !this.isClamping)) await this.clampMss(self, hasIpv6);
+    const needsClamp = clampsPods || (settings.agentPorts ?? []).length > 0;
+    if (known ? clampsPods && !this.isClampingPods : needsClamp) await this.clampMss(self, hasIpv6, clampsPods);
     if (!known) {
       const advice = await this.firewall.admit(observed.iptables, {
         uplink: uplink?.name,
@@ -135,15 +134,15 @@ export class Reconciler {
   }
 
   /** Without it, TCP still learns the MTU from this node's ICMP. */
-  private async clampMss({ podCIDR, ipv6 }: Self, hasIpv6: boolean): Promise<void> {
+  private async clampMss({ podCIDR, ipv6 }: Self, hasIpv6: boolean, clampsPods: boolean): Promise<void> {
     let problem: string | undefined;
     try {
-      await this.kernel.clampMss('iptables', this.settings.clusterCidr, podCIDR);
-      if (ipv6 && hasIpv6) await this.kernel.clampMss('ip6tables', ipv6.prefix, ipv6.podCIDR);
+      await this.kernel.clampMss('iptables', this.settings.clusterCidr, podCIDR, clampsPods);
+      if (ipv6 && hasIpv6 && clampsPods) await this.kernel.clampMss('ip6tables', ipv6.prefix, ipv6.podCIDR, true);
     } catch (error) {
       problem = errorText(error);
     }
-    this.isClamping = true;
+    this.isClampingPods = clampsPods;
     if (this.isNew('mss', problem)) this.deps.log.warn('the TCP segment size is not clamped', { reason: problem });
   }
 

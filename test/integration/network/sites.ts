@@ -36,7 +36,7 @@ const SOCKET_MAKER = `process.on('message', ({ id, address, port }) => {
   socket.bind(port, address, () => process.send({ id }, socket, () => socket.close()));
 });`;
 
-export interface Agent extends Pick<NetworkOptions, 'mode' | 'mtu'> {
+export interface Agent extends Pick<NetworkOptions, 'mode' | 'mtu' | 'openPorts'> {
   /** A release without probes and tunnels. */
   readonly released?: boolean;
   readonly lacksWireguard?: boolean;

@@ -206,6 +206,14 @@ describe('two machines on one private link', function () {
     await sites.connected('a', 'b', 'direct');
   });
 
+  it("clamp the agents' ports, but pass forwarded packets through no mangle rule", async () => {
+    const rules = () => sites.sh('b', 'iptables-save -t mangle');
+    await sites.start('b', { openPorts: [6443] });
+    await sites.connected('a', 'b', 'direct');
+    await sites.until("the agent's ports are clamped", async () => (await rules()).includes('TCPMSS'));
+    assert.doesNotMatch(await rules(), /^-A FORWARD/m);
+  });
+
   it('route to a node without an agent by its address', async () => {
     await sites.addHost('upstream', 'r', '192.168.1.12', { kubeletVersion: 'v1.34.0' });
     await sites.until('there is a route', async () =>
