@@ -55,7 +55,9 @@ async function joins(sites: Sites): Promise<Figure> {
     const beganMs = Date.now();
     await cluster.agent(host).start('--join', token);
     await cluster.allReady();
-    await sites.pathIs(1, host, 'wireguard');
+    // A path is reported when it is chosen, which is before the kernel has its route.
+    const curl = ['curl', '-sf', '--noproxy', '*', '--max-time', '1', sites.urlOf(1)];
+    await eventually('the pod answers', PATH_MS, async () => (await cluster.lab.exec(host, curl)).code === 0, 500);
     await settle(1_000);
     const first = (await load.stop()).find(({ status }) => status === 200);
     if (first) samples.push(round((first.atMs + first.tookMs - beganMs) / 1000, 1));
@@ -164,13 +166,18 @@ async function databaseFailover(context: Context): Promise<Figure> {
   await api.patch('/api/v1/nodes/h1', { spec: { unschedulable: true } });
   const database = new Database(cluster, postgres);
   await database.open(PATH_MS);
-  await eventually('the other home has a copy', PATH_MS, async () => (await database.behindMs()) < Infinity, 1_000);
+  const openedMs = performance.now();
+  // The first copy is of the empty volume.
+  const hasTable = async () => (await database.behindMs()) < performance.now() - openedMs;
+  await eventually('the copy in the other home has the table', PATH_MS, hasTable, 1_000);
   const { spec } = await api.get('/api/v1/namespaces/default/services/db');
   const place = { address: cluster.agent(1).address, port: spec.ports[0].nodePort };
   const home = Number((await api.get(`${PODS}/db-0`)).spec.nodeName.slice(1));
+  const beganMs = performance.now();
   await cluster.lab.run('kill', home);
   let row = 1_000_000;
-  const { tookMs } = await eventually('the database takes rows again', PATH_MS, () => postgres.commit(place, row++));
+  await eventually('the database takes rows again', PATH_MS, () => postgres.commit(place, row++));
+  const tookMs = performance.now() - beganMs;
   await cluster.close();
   return atMost(what, 's', 25, [round(tookMs / 1000, 1)]);
 }
