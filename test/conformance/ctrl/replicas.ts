@@ -210,7 +210,7 @@ async function lifecycle(t: Context, plural: Plural): Promise<void> {
   await watch.until('the patch', ({ object }) => object.metadata.labels?.patched === 'yes');
   await sets.patch('web', { spec: { replicas: 2 } }, 'merge', 'scale');
   await watch.until('the scaling', ({ object }) => object.status?.readyReplicas === 2, ROLLED_MS);
-  await sets.patch('web', { status: { readyReplicas: 0 } }, 'merge', 'status');
+  await sets.patch('web', { status: { readyReplicas: 0, availableReplicas: 0 } }, 'merge', 'status');
   await watch.until('the status', ({ object }) => object.status?.readyReplicas === 0 || !object.status?.readyReplicas);
   await ready(workload, 2);
   assert.deepEqual(await sets.names('app=web'), ['web']);

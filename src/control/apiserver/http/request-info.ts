@@ -117,8 +117,10 @@ export function authorizationVerb(verb: ApiVerb, method: string): string {
 export const scopeFits = (info: Pick<ResourceInfo, 'namespaced'>, path: ResourcePath, verb: ApiVerb) =>
   info.namespaced ? path.namespace !== '' || verb === 'list' || verb === 'watch' : path.namespace === '';
 
-/** Throws upstream's 400 for a `timeout` parameter that is no duration. */
-export function checkTimeout(query: URLSearchParams): void {
-  const timeout = query.get('timeout');
-  if (timeout && durationNanos(timeout) === undefined) throw badRequest('invalid timeout specified in the request URL');
+/** Throws upstream's 400 for a `timeout` parameter that is no duration. The query of a proxied request belongs to its destination. */
+export function checkTimeout({ pathname, searchParams }: URL): void {
+  const timeout = searchParams.get('timeout');
+  if (!timeout || durationNanos(timeout) !== undefined) return;
+  if (CONNECTED.has(parseResourcePath(pathname)?.subresource ?? '')) return;
+  throw badRequest('invalid timeout specified in the request URL');
 }

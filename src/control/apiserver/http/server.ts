@@ -256,7 +256,7 @@ export class ApiServer implements Service {
     const measured = this.measure(request, url);
     let span: Span | undefined;
     try {
-      checkTimeout(url.searchParams);
+      checkTimeout(url);
       const routed = await this.route(request, response, url);
       span = requestSpan(this.deps, { request, url, ...routed });
       await within(span, async () => {

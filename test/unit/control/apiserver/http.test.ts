@@ -60,6 +60,7 @@ describe('the HTTP surface', () => {
     await start();
     assert.equal((await fetch(`${url}/api/v1/configmaps?timeout=foo`)).status, 400);
     assert.equal((await fetch(`${url}/version?timeout=32s`)).status, 200);
+    assert.notEqual((await fetch(`${url}/api/v1/namespaces/default/pods/p/proxy/x?timeout=5`)).status, 400);
   });
 
   it('serves what is new in 1.36 only while the cluster is at that release', async () => {
