@@ -169,6 +169,9 @@ describe('a server and two homes', function () {
     await lab.split('2', '3');
     assert.equal((await sites.pathIs(2, 3, 'relay')).via, 'h1');
     await sites.reaches(2, 3);
+    // As an Ingress or a probe does: the machine's own packets must have a source that the relay forwards.
+    const fromMachine = ['curl', '-s', '--noproxy', '*', '--max-time', '2', sites.urlOf(3)];
+    await eventually('the machine reaches the pod', WAIT_MS, async () => (await lab.exec(2, fromMachine)).code === 0);
     await lab.join();
   });
 

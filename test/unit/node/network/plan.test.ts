@@ -48,7 +48,10 @@ describe('the plan of the pod network', () => {
         empty,
       ).ip.filter((line) => /^route|vxlan/.test(line));
     const guard = 'route replace unreachable 10.244.0.0/16 proto 83';
-    assert.deepEqual(routes('skein-wg-0'), [guard, 'route replace 10.244.3.0/24 dev skein-wg-0 mtu 1328 proto 83']);
+    assert.deepEqual(routes('skein-wg-0'), [
+      guard,
+      'route replace 10.244.3.0/24 dev skein-wg-0 mtu 1328 proto 83 scope global',
+    ]);
     assert.deepEqual(routes(undefined), [guard]);
     assert.ok(
       planNetwork({ ...settings, mode: 'wireguard' }, self, undefined, empty).ip.some((line) => line === guard),
