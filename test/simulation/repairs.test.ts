@@ -120,6 +120,7 @@ describe('repairs after a merge', function () {
     );
     const ms = (from: number) => (cluster.clock.monotonicMs() - from).toFixed(0);
     say(`nothing held twice ${ms(healedMs)} ms after the heal, ${ms(mergedMs)} ms after the merge`);
+    assert.ok(!claims().includes(''), 'every Service has an address again');
     const first = services().find(({ metadata }) => metadata.name === 'a');
     assert.deepEqual([first?.spec?.clusterIP, first?.spec?.ports?.[0]?.nodePort], ['10.96.0.50', 30_080]);
     assert.equal(services().find(({ metadata }) => metadata.name === 'c')?.spec?.ports?.[0]?.nodePort, 30_081);

@@ -156,9 +156,10 @@ export class ServiceAllocation implements AdmissionPlugin {
     name: string,
     lookups: AdmissionLookups,
   ): void {
-    // Addresses that contradict each other or the stored ones are validation's to refuse.
+    // Addresses that contradict each other or the stored ones are validation's to refuse. None is left after a merge took it back.
     const [primary = spec.clusterIP] = spec.clusterIPs ?? [];
-    if (!hasAddress(spec) || primary !== spec.clusterIP || (old?.clusterIP && old.clusterIP !== primary)) return;
+    const isChanged = Boolean(primary && old?.clusterIP) && old?.clusterIP !== primary;
+    if (!hasAddress(spec) || primary !== spec.clusterIP || isChanged) return;
     const ranges = this.ranges(lookups);
     settleFamilies(spec, old, name, [...ranges.keys()]);
     if (isHeadless(spec)) {
@@ -269,11 +270,12 @@ export class ServiceAllocation implements AdmissionPlugin {
         taken.add(port.nodePort);
       }
     }
-    if (!wantsHealthCheckPort(spec) || (old?.healthCheckNodePort && wantsHealthCheckPort(old))) return;
+    if (!wantsHealthCheckPort(spec)) return;
     if (!spec.healthCheckNodePort) {
       spec.healthCheckNodePort = this.freePort(name, (free) => !taken.has(free) && isFree(free));
       return;
     }
+    if (old?.healthCheckNodePort && wantsHealthCheckPort(old)) return;
     const problem = this.portProblem(spec.healthCheckNodePort, (port) => !taken.has(port) && isFree(port));
     if (problem === undefined) return;
     throw internalError(`failed to allocate requested HealthCheck NodePort ${spec.healthCheckNodePort}: ${problem}`);
