@@ -1,5 +1,6 @@
 /** The side of a join that wants in. */
 import { setMaxListeners } from 'node:events';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { Clock } from '../../base/clock.js';
 import type { VersionRange } from '../../base/version-range.js';
 import { newServingRequest } from './authority.js';
@@ -90,6 +91,12 @@ interface Asked {
 
 type Post = (route: JoinRoute, ca: string) => Promise<Asked>;
 
+/**
+ * Any peer will do, under whatever address the token knows it. But the CA also signs the serving certificates of upstream kubelets,
+ * which must not get the token: only a peer's certificate has the API's name.
+ */
+const isAnyPeer = (_host: string, certificate: PeerCertificate) => checkServerIdentity('kubernetes', certificate);
+
 async function ask(
   clock: Clock,
   tokenText: string,
@@ -102,8 +109,7 @@ async function ask(
   const formats = [request.formats.oldest, request.formats.newest];
   const body = JSON.stringify({ ...request, tokenId: token.id, tokenSecret: token.secret, formats });
   const post: Post = async (route, ca) => {
-    // Any peer of the cluster will do, under whatever name or address the token knows it.
-    const answer = await exchange(clock, route, path, body, { ca, checkServerIdentity: () => undefined });
+    const answer = await exchange(clock, route, path, body, { ca, checkServerIdentity: isAnyPeer });
     return { address: route.address, ca, answer };
   };
   try {

@@ -9,7 +9,7 @@ import { join as joinPath } from 'node:path';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
-import { ADMIN, ClusterCa } from '../../../../src/security/ca/authority.js';
+import { ADMIN, ClusterCa, newServingRequest } from '../../../../src/security/ca/authority.js';
 import {
   foundCluster,
   joinedIdentity,
@@ -225,6 +225,25 @@ describe('joining a cluster', () => {
     const pinned = parseToken(await token(), Date.now());
     const wrong = formatToken({ ...pinned, caHash: 'other' });
     await assert.rejects(join(systemClock, wrong, joiner), rejectsWith('hash-mismatch', /pins/));
+  });
+
+  it("sends nothing to a machine that has only a kubelet's serving certificate", async () => {
+    const { csrPem, keyPem } = await newServingRequest('worker');
+    const ca = await ClusterCa.load(deps, founder.caCertPem, founder.caKeyPem);
+    const cert = await ca.signRequest(csrPem, { usages: ['digital signature', 'server auth'], lifeMs: 3_600_000 });
+    const paths: unknown[] = [];
+    const kubelet = createServer({ cert, key: keyPem }, (request, response) => {
+      paths.push(request.url);
+      response.end(founder.caCertPem);
+    });
+    await once(kubelet.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const text = await token(60_000, [`127.0.0.1:${(kubelet.address() as AddressInfo).port}`]);
+      await assert.rejects(join(systemClock, text, joiner), JoinError);
+      assert.deepEqual(paths, [CA_PATH]);
+    } finally {
+      kubelet.close();
+    }
   });
 
   it('passes over addresses that do not answer, and says when none does', async () => {
