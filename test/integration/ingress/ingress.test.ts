@@ -146,10 +146,11 @@ describe('Ingresses by HAProxy', function () {
   it('has the priority of the agent in its own session too', async function () {
     const priorityOf = async (pid: number | string) =>
       / nice (-?\d+)/.exec(await readFile(`/proc/${pid}/autogroup`, 'utf8').catch(() => ''))?.[1];
-    const own = await priorityOf('self');
-    if (own === undefined || process.getuid?.() !== 0) return this.skip();
+    // A process in the session of init has no autogroup of its own.
+    const own = (await priorityOf('self')) ?? '0';
     await bench.settled();
     const pid = Number.parseInt(await readFile(join(bench.directory, 'proxy/run/pid'), 'utf8'), 10);
+    if ((await priorityOf(pid)) === undefined || process.getuid?.() !== 0) return this.skip();
     await writeFile(`/proc/${pid}/autogroup`, String(Number(own) + 1));
     await ingress('any', 'any.com', [to('a', '/new')], { 'ingress.skein.dev/app-root': '/new' });
     await eventually(async () => assert.equal(await priorityOf(pid), own));
