@@ -16,23 +16,23 @@ import { eventually } from './wait.js';
 import { dump, loudlySkipped } from './report.js';
 
 export class Cluster {
-  readonly lab = new Lab();
   readonly agents: Agent[] = [];
   readonly logDir = process.env['SKEIN_E2E_LOGS'] ?? join(tmpdir(), `skein-e2e-${process.pid}`);
   private readonly apis = new Map<string, Api>();
 
+  constructor(readonly lab = new Lab()) {}
+
   /** Starts the hosts without agents. `sites`: as for `scripts/lab up --sites`. */
   async openHosts(count: number, sites?: string): Promise<void> {
-    await mkdir(this.logDir, { recursive: true });
     await this.lab.up(count, ...(sites === undefined ? [] : ['--sites', sites]));
-    for (let host = 1; host <= count; host++) {
-      this.agents.push(new Agent(this.lab, host, join(this.logDir, `h${host}.log`)));
-    }
-    await copyImages(
-      this.lab,
-      this.agents.map(({ host }) => host),
-      ['busybox:skein', 'busybox:1.36'],
-    );
+    await this.useHosts(Array.from({ length: count }, (_, index) => index + 1));
+  }
+
+  /** Makes these hosts of a lab that is up the cluster's machines. */
+  async useHosts(hosts: readonly number[]): Promise<void> {
+    await mkdir(this.logDir, { recursive: true });
+    for (const host of hosts) this.agents.push(new Agent(this.lab, host, join(this.logDir, `h${host}.log`)));
+    await copyImages(this.lab, [...hosts], ['busybox:skein', 'busybox:1.36']);
   }
 
   /** Starts hosts and agents; the first founds, the others join. Resolves when all nodes are ready. */
@@ -45,17 +45,21 @@ export class Cluster {
   async startAgents(timeoutMs = 90_000): Promise<void> {
     const [first, ...others] = this.agents as [Agent, ...Agent[]];
     await first.start();
-    await this.ready(1, timeoutMs);
+    await this.ready(first.host, timeoutMs);
     const token = others.length > 0 ? await first.createToken() : '';
     await Promise.all(others.map((agent) => agent.start('--join', token)));
     await this.allReady(timeoutMs);
   }
 
   async close(): Promise<void> {
+    await this.killAgents();
+    await this.lab.down();
+  }
+
+  async killAgents(): Promise<void> {
     for (const api of this.apis.values()) api.close();
     this.apis.clear();
     await Promise.all(this.agents.map((agent) => agent.kill()));
-    await this.lab.down();
   }
 
   /** Removes the logs; they stay where a test failed. */
@@ -64,14 +68,14 @@ export class Cluster {
   }
 
   agent(host: number): Agent {
-    const agent = this.agents[host - 1];
+    const agent = this.agents.find((one) => one.host === host);
     assert(agent, `there is no agent ${host}`);
     return agent;
   }
 
   /** Any agent's kubeconfig serves for all peers. */
   get kubeconfig(): string {
-    return this.agent(1).kubeconfig;
+    return this.agent(this.agents[0]?.host ?? 1).kubeconfig;
   }
 
   async api(host: number): Promise<Api> {
