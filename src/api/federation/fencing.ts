@@ -1,0 +1,27 @@
+/**
+ * How a node learns until when it may run the pods of an exclusive namespace, without comparing clocks.
+ *
+ * The node notes the time on its own monotonic clock, and then writes a request with a new nonce into its Lease `fence-NODE`. The home's
+ * controller answers in the same Lease with the milliseconds that are left of the cluster's lease. The node adds them to the time that it
+ * noted. Any delay only shortens the permit.
+ */
+
+export const FENCING_NAMESPACE = 'kube-system';
+/** The state of record of a protected namespace. */
+export const stateLeaseName = (namespace: string): string => `protection-${namespace}`;
+/** Label of such a Lease while the namespace's pods need a permit. Its value is the namespace. */
+export const FENCED = 'federation.skein.dev/fenced';
+/** Label of a fenced namespace's Lease when there is no third site: a permit is needed to start pods, and does not expire. */
+export const NO_DEADLINE = 'federation.skein.dev/no-deadline';
+
+export const permitLeaseName = (node: string): string => `fence-${node}`;
+/** Label of such a Lease. */
+export const PERMITS = 'federation.skein.dev/permits';
+export const PERMIT_REQUEST = 'federation.skein.dev/request';
+export const PERMIT_ANSWER = 'federation.skein.dev/answer';
+
+export const RENEW_MS = 5_000;
+/** After the last renewal was sent: the home's pods are stopped. */
+export const STOP_MS = 20_000;
+/** After the last renewal was seen: the standby may start. */
+export const TAKE_MS = 30_000;
