@@ -38,6 +38,7 @@ import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
 import type { Store } from './store.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { nativeScript } from '../host/native.js';
+import { dnsNetwork } from '../dns-providers/network.js';
 
 /** After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in milliseconds. */
 const UNKNOWN_GRACE_MS = 15_000;
@@ -181,7 +182,7 @@ function roleFactories(
         eventTtl: { ttlMs: settings.eventTtlMinutes * 60_000 },
         ingress: settings.ingress,
         gateways: { reservedPorts: machinePorts(settings), pools: settings.loadBalancer },
-        acme: { issuer: acmeIssuer, probe: challengeProbe(settings.ingressHttpPort) },
+        acme: { issuer: acmeIssuer, probe: challengeProbe(settings.ingressHttpPort), dns: dnsNetwork(environment) },
         loadBalancer: {
           enabled: settings.loadBalancer,
           yieldsToCloud: settings.cloudLoadBalancers !== false,

@@ -7,7 +7,7 @@ import type { Clock } from './clock.js';
 export interface FetchInit {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: URLSearchParams | undefined;
+  readonly body?: URLSearchParams | string | undefined;
 }
 
 export type HttpsFetch = (url: string, init?: FetchInit) => Promise<Response>;

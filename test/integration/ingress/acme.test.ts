@@ -1,4 +1,4 @@
-/** Certificates by a real ACME server (pebble), whose questions HAProxy answers. */
+/** Certificates by a real ACME server (pebble), whose challenges HAProxy or a real name server (Knot) answers. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
@@ -10,7 +10,7 @@ import type { Service as Running } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../src/api/resource.js';
+import { CONFIGMAPS, EVENTS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../src/api/resource.js';
 import type { ConfigMap, Event, Node, Secret } from '../../../src/api/types/core-v1.js';
 import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
@@ -19,6 +19,8 @@ import { acmeController } from '../../../src/control/controllers/gateway/acme/co
 import { acmeIssuer } from '../../../src/control/controllers/gateway/acme/issuer.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { eventually, freePort, makeCertificate, ProxyBench } from './harness.js';
+import { dnsNetwork } from '../../../src/dns-providers/network.js';
+import { providerSecret, startNameServer, type NameServer } from '../dns-providers/name-server.js';
 
 const tlsAnswer = (port: number) =>
   new Promise<void>((resolve, reject) => {
@@ -32,6 +34,7 @@ const tlsAnswer = (port: number) =>
 describe('certificates for Ingresses', function () {
   this.timeout(120_000);
   let bench: ProxyBench;
+  let names: NameServer;
   const programs: ChildProcess[] = [];
   const running: Running[] = [];
 
@@ -44,6 +47,10 @@ describe('certificates for Ingresses', function () {
     if (!started) return this.skip();
     bench = started;
     const { client, directory, httpPort } = bench;
+    names = await startNameServer({
+      zone: 'example.com',
+      records: ['www', 'second', 'third'].map((name) => `${name} A 127.0.0.1`),
+    });
     const server = await startPebble(directory, httpPort);
     await client.create<IngressClass>(INGRESSCLASSES, {
       metadata: { name: 'skein' },
@@ -64,7 +71,8 @@ describe('certificates for Ingresses', function () {
     const environment = { client, clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: noMetrics };
     const informers = new InformerSet(environment);
     const deps = { ...environment, informers, events: eventRecorders(environment) };
-    running.push(acmeController(deps, { issuer: acmeIssuer, probe: challengeProbe(httpPort) }), informers);
+    const options = { issuer: acmeIssuer, probe: challengeProbe(httpPort), dns: dnsNetwork(environment) };
+    running.push(acmeController(deps, options), informers);
     for (const service of running.toReversed()) await service.start();
   });
 
@@ -74,11 +82,12 @@ describe('certificates for Ingresses', function () {
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
     }
     await bench?.stop();
+    await names?.stop();
     for (const program of programs) program.kill('SIGKILL');
   });
 
   async function startPebble(directory: string, httpPort: number): Promise<{ url: string; certificate: string }> {
-    const [api, management, dns, control] = [await freePort(), await freePort(), await freePort(), await freePort()];
+    const [api, management] = [await freePort(), await freePort()];
     const { crt, key } = await makeCertificate(directory, 'localhost', ['-addext', 'subjectAltName=DNS:localhost']);
     const [certificate, privateKey, settings] = ['pebble.crt', 'pebble.key', 'pebble.json'].map((name) =>
       join(directory, name),
@@ -95,18 +104,8 @@ describe('certificates for Ingresses', function () {
       tlsPort: 1,
     };
     await writeFile(settings, JSON.stringify({ pebble }));
-    const off = ['-http01', '', '-https01', '', '-tlsalpn01', '', '-management', `127.0.0.1:${control}`];
     programs.push(
-      spawn('pebble-challtestsrv', [
-        '-defaultIPv4',
-        '127.0.0.1',
-        '-defaultIPv6',
-        '',
-        '-dns01',
-        `127.0.0.1:${dns}`,
-        ...off,
-      ]),
-      spawn('pebble', ['-config', settings, '-dnsserver', `127.0.0.1:${dns}`], {
+      spawn('pebble', ['-config', settings, '-dnsserver', names.server], {
         env: { ...process.env, PEBBLE_VA_NOSLEEP: '1' },
       }),
     );
@@ -115,12 +114,12 @@ describe('certificates for Ingresses', function () {
   }
 
   const secret = (name: string) => bench.client.all<Secret>(SECRETS).find(({ metadata }) => metadata.name === name);
-  const ingress = (name: string, host: string) =>
+  const ingress = (name: string, host: string, ...more: string[]) =>
     bench.client.create<Ingress>(INGRESSES, {
       metadata: { namespace: 'ns', name, annotations: { 'kubernetes.io/tls-acme': 'true' } },
       spec: {
         ingressClassName: 'skein',
-        tls: [{ hosts: [host], secretName: `${name}-tls` }],
+        tls: [{ hosts: [host, ...more], secretName: `${name}-tls` }],
         rules: [
           {
             host,
@@ -131,6 +130,12 @@ describe('certificates for Ingresses', function () {
         ],
       },
     });
+
+  const events = () =>
+    bench.client
+      .all<Event>(EVENTS)
+      .map(({ reason, message }) => `${reason}: ${message}`)
+      .join('\n');
 
   const certificateOf = (name: string) =>
     new X509Certificate(Buffer.from(secret(`${name}-tls`)?.data?.['tls.crt'] ?? '', 'base64'));
@@ -143,14 +148,7 @@ describe('certificates for Ingresses', function () {
       assert.equal(certificateOf('web').checkHost('www.example.com'), 'www.example.com');
       assert.match(certificateOf('web').issuer, /Pebble/);
     });
-    const names = bench.client.all<Event>({
-      group: '',
-      version: 'v1',
-      resource: 'events',
-      kind: 'Event',
-      namespaced: true,
-    });
-    assert.ok(names.some(({ reason }) => reason === 'CertificateIssued'));
+    assert.match(events(), /^CertificateIssued/m);
   });
 
   it('are got again with the account of before, whose address may have changed', async () => {
@@ -160,5 +158,38 @@ describe('certificates for Ingresses', function () {
     await bench.client.patch<ConfigMap>(CONFIGMAPS, 'kube-system', 'skein-acme', 'merge', { data });
     await ingress('third', 'third.example.com');
     await eventually(() => assert.ok(certificateOf('third').checkHost('third.example.com')));
+  });
+
+  it('are issued for a wildcard by DNS-01 once a provider allows it and its key is right', async () => {
+    await ingress('all', '*.apps.example.com', 'apps.example.com');
+    await eventually(() => assert.match(events(), /a wildcard certificate needs a DNS provider/));
+    const data = { ...names.secretData('ns'), domains: 'apps.example.com' };
+    await bench.client.create<Secret>(SECRETS, providerSecret({ ...data, tsigSecret: 'd3Jvbmc=' }));
+    await eventually(() => assert.match(events(), /^CertificateNotIssued: .*the TSIG secret is wrong/m));
+
+    await bench.client.patch<Secret>(SECRETS, 'kube-system', 'zone', 'merge', { data: providerSecret(data).data });
+    await eventually(async () => {
+      assert.deepEqual(certificateOf('all').subjectAltName?.split(', ').toSorted(), [
+        'DNS:*.apps.example.com',
+        'DNS:apps.example.com',
+      ]);
+      assert.deepEqual(await names.resolve('_acme-challenge.apps.example.com', 'TXT'), []);
+      assert.equal((await bench.ask('/', 'shop.apps.example.com', { tls: true })).headers['x-pod'], 'a1');
+    });
+    // Otherwise it would be ordered again and again.
+    assert.ok(certificateOf('all').checkHost('*.apps.example.com', { subject: 'never' }));
+  });
+
+  it('are issued for a host without an address by DNS-01, together with one by HTTP-01', async () => {
+    await ingress('private', 'private.apps.example.com', 'third.example.com');
+    await eventually(() => assert.ok(certificateOf('private').checkHost('private.apps.example.com')));
+    assert.ok(certificateOf('private').checkHost('third.example.com'));
+  });
+
+  it('report a provider whose settings are wrong', async () => {
+    await bench.client.create<Secret>(SECRETS, providerSecret({ provider: 'route53' }, 'other'));
+    await eventually(() =>
+      assert.match(events(), /^InvalidDnsProvider: Secret kube-system\/other: provider must be one of/m),
+    );
   });
 });

@@ -1,5 +1,5 @@
 /**
- * Keeps the Secrets of Ingresses and Gateways that ask for certificates of an ACME issuer. Answers to the issuer's challenges are in the ConfigMap
+ * Keeps the Secrets of Ingresses and Gateways that ask for certificates of an ACME issuer. Answers to HTTP-01 challenges are in the ConfigMap
  * `kube-system/skein-acme-challenges`: every node serves them, so it does not matter which one a host name leads to.
  */
 import { rfc3339 } from '../../../../base/clock.js';
@@ -16,12 +16,15 @@ import { Controller, type ReconcileResult } from '../../../../client/controller.
 import type { SharedDeps } from '../../deps.js';
 import { stateOf } from '../../loadbalancer/nodes.js';
 import { attemptKey, ATTEMPTS_NAME, readAttempt } from './attempts.js';
-import { delayMs, due, ISSUED, ISSUER, MAX_WAIT_MS, retryAfterMs, type Attempt } from './due.js';
+import { dnsChallenges } from './dns-challenges.js';
+import { delayMs, due, ISSUED, ISSUER, MAX_WAIT_MS, providerVersions, retryAfterMs, type Attempt } from './due.js';
 import { hostOwners } from './host-owners.js';
-import { RateLimitedError, type AcmeIssuer, type Issued, type Publish, type RenewalWindow } from './issuer.js';
+import { RateLimitedError, type AcmeIssuer, type Issued, type RenewalWindow } from './issuer.js';
 import { ACME_NAME, ACME_NAMESPACE, readSettings } from './settings.js';
 import { gatewayUsers, ingressUsers } from './users.js';
 import { wantedCertificates, type Wanted, type WantedCertificate } from './wanted.js';
+import type { DnsNetwork } from '../../../../dns-providers/network.js';
+import { isProviderSecret, readProviders } from '../../../../dns-providers/settings.js';
 
 /** Known to the nodes' proxies by the same name. */
 export const CHALLENGES_NAME = 'skein-acme-challenges';
@@ -30,6 +33,7 @@ export interface AcmeOptions {
   readonly issuer: AcmeIssuer;
   /** What a node answers to an issuer; undefined when nothing came. */
   readonly probe: (address: string, token: string) => Promise<string | undefined>;
+  readonly dns: DnsNetwork;
 }
 
 /** Issuers wait for each other's answers most of the time. */
@@ -74,13 +78,18 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     for (const key of windows.keys()) if (!known.has(key)) windows.delete(key);
     for (const key of known) controller.queue.add(key);
     for (const { object, message } of problems) tellOnce(object, message);
+    for (const { object, message } of providers().problems) tellOnce(object, message, 'InvalidDnsProvider');
   };
-  const tellOnce = (object: KubeObject, message: string) => {
+  const providers = () => readProviders(secrets.list(ACME_NAMESPACE));
+  const tellOnce = (object: KubeObject, message: string, reason = 'CertificateNotIssued') => {
     const text = `${object.metadata.uid} ${message}`;
-    if (!told.has(text)) events.event(object, 'Warning', 'CertificateNotIssued', message);
+    if (!told.has(text)) events.event(object, 'Warning', reason, message);
     told.add(text);
   };
-  const wakeOne = (secret: Secret) => (known.has(keyOf(secret)) ? controller.queue.add(keyOf(secret)) : undefined);
+  const wakeOne = (secret: Secret) => {
+    if (isProviderSecret(secret)) wakeAll();
+    else if (known.has(keyOf(secret))) controller.queue.add(keyOf(secret));
+  };
   for (const informer of [ingresses, classes, gateways, gatewayClasses] as unknown as (typeof ingresses)[]) {
     informer.addHandler({ onUpsert: wakeAll, onDelete: wakeAll });
   }
@@ -104,6 +113,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
         gateways.list(),
         routes.flatMap((informer) => informer.list()),
       ),
+      providers().valid,
     );
   }
 
@@ -141,7 +151,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     }
   }
 
-  async function reconcile(key: string): Promise<ReconcileResult | void> {
+  async function reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const certificate = wanted().certificates.get(key);
     const settings = certificate && settingsFor(certificate);
     if (!settings) return undefined;
@@ -157,7 +167,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
         found(client.get<ConfigMap>(CONFIGMAPS, ACME_NAMESPACE, ATTEMPTS_NAME)),
       ]);
       decision = decide(secret, attempts);
-      if (decision.act === 'ask') return ask(certificate, settings, readAttempt(attempts, key));
+      if (decision.act === 'ask') return ask(certificate, settings, readAttempt(attempts, key), signal);
     }
     return decision.act === 'wait' ? { requeueAfterMs: decision.ms } : undefined;
   }
@@ -166,21 +176,24 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     certificate: WantedCertificate,
     settings: ReturnType<typeof readSettings>,
     before: Attempt | undefined,
+    signal: AbortSignal,
   ): Promise<ReconcileResult> {
-    const { namespace, secretName, hosts, owners } = certificate;
+    const { namespace, secretName, hosts, byDns, owners } = certificate;
     const key = attemptKey(`${namespace}/${secretName}`);
     const tell = (type: 'Normal' | 'Warning', reason: string, message: string) =>
       owners.forEach((owner) => events.event(owner, type, reason, message));
     const tokens: string[] = [];
+    const records = dnsChallenges(deps, options.dns, byDns, signal);
     const renewed = windows.get(`${namespace}/${secretName}`);
     try {
       const accountKey = settings.accountKey ?? (await (account ??= makeAccount()));
       const issued = await options.issuer.issue(
-        { ...settings, accountKey },
+        { ...settings, accountKey, byDns: [...byDns.keys()] },
         hosts,
-        async (answers) => {
-          tokens.push(...answers.keys());
-          await publish(answers);
+        async (http, dns) => {
+          tokens.push(...http.keys());
+          if (http.size > 0) await publish(http);
+          await records.publish(dns);
         },
         renewed?.window && renewed.certificate,
       );
@@ -189,22 +202,31 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
       tell('Normal', 'CertificateIssued', `Secret ${secretName} holds a certificate for ${hosts.join(', ')}`);
       return { requeueAfterMs: RENEWAL_CHECK_MS };
     } catch (error) {
+      signal.throwIfAborted();
       account = undefined;
       const failures = (before && String(before.hosts) === String(hosts) ? before.failures : 0) + 1;
       const requestedMs = error instanceof RateLimitedError ? retryAfterMs(error.retryAfter, clock.nowMs()) : 0;
       const waitMs = Math.max(delayMs(failures), requestedMs);
       const next = rfc3339(clock.nowMs() + waitMs);
       const message = errorText(error);
-      const failed: Attempt = { hosts, server: settings.server, failures, next, message };
+      const failed: Attempt = {
+        hosts,
+        server: settings.server,
+        providers: providerVersions(certificate),
+        failures,
+        next,
+        message,
+      };
       await putData(ATTEMPTS_NAME, { [key]: JSON.stringify(failed) });
       tell('Warning', 'CertificateNotIssued', `${message} (next attempt at ${next})`);
       return { requeueAfterMs: waitMs };
     } finally {
+      await records.clear();
       if (tokens.length > 0) await putData(CHALLENGES_NAME, Object.fromEntries(tokens.map((token) => [token, null])));
     }
   }
 
-  const publish: Publish = async (answers) => {
+  const publish = async (answers: ReadonlyMap<string, string>) => {
     await putData(CHALLENGES_NAME, Object.fromEntries(answers));
     const addresses = nodes
       .list()

@@ -16,6 +16,8 @@ export const ISSUED = 'skein.dev/acme-issued';
 export interface Attempt {
   readonly hosts: readonly string[];
   readonly server: string;
+  /** See {@link providerVersions}. */
+  readonly providers?: string;
   readonly failures: number;
   readonly next: string;
   readonly message: string;
@@ -53,11 +55,18 @@ export function due(
   if (renewMs !== undefined && (renewMs > nowMs || early)) {
     return wait(Math.max(renewMs, early ? issuedMs + MIN_LIFE_MS : 0) - nowMs);
   }
-  const same = attempt?.server === server && String(attempt.hosts) === String(wanted.hosts);
+  const same =
+    attempt?.server === server &&
+    String(attempt.hosts) === String(wanted.hosts) &&
+    (attempt.providers ?? '') === providerVersions(wanted);
   const nextMs = same ? Date.parse(attempt.next) : 0;
   // Further away than any delay: the clock was set back.
   return nextMs > nowMs && nextMs - nowMs <= MAX_RETRY_AFTER_MS ? wait(nextMs - nowMs) : { act: 'ask' };
 }
+
+/** Changes when a DNS provider of the certificate is added, corrected or removed: then a failed order is tried again at once. */
+export const providerVersions = ({ byDns }: WantedCertificate): string =>
+  [...new Set([...byDns.values()].map(({ secret }) => secret.metadata.resourceVersion ?? ''))].toSorted().join(',');
 
 const wait = (ms: number): Due => ({ act: 'wait', ms: Math.min(ms, MAX_WAIT_MS) });
 

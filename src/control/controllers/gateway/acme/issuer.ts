@@ -1,8 +1,7 @@
-/** Gets a certificate from an ACME issuer (RFC 8555) by HTTP-01, with `acme-client`. */
+/** Gets a certificate from an ACME issuer (RFC 8555) by HTTP-01 or DNS-01, with `acme-client`. */
 import { Agent } from 'node:https';
 import { rootCertificates } from 'node:tls';
 import type { Client } from 'acme-client';
-import type { Challenge } from 'acme-client/types/rfc8555.js';
 import { errorText } from '../../../../base/log.js';
 
 export interface IssuerSettings {
@@ -14,10 +13,12 @@ export interface IssuerSettings {
   /** External account binding, for issuers that want one. */
   readonly binding?: { readonly kid: string; readonly hmacKey: string } | undefined;
   readonly accountKey: string;
+  /** The hosts to validate by DNS-01; the others are validated by HTTP-01. */
+  readonly byDns?: readonly string[];
 }
 
-/** Makes the answers to challenges known at every address of the hosts; returns once they are. */
-export type Publish = (answers: ReadonlyMap<string, string>) => Promise<void>;
+/** Publishes the answers to HTTP-01 challenges, by token, and to DNS-01 challenges, by host; returns once they can be seen. */
+export type Publish = (http: ReadonlyMap<string, string>, dns: ReadonlyMap<string, string>) => Promise<void>;
 
 export interface Issued {
   /** With its chain. */
@@ -73,7 +74,7 @@ export const acmeIssuer: AcmeIssuer = {
     return startMs <= endMs ? { startMs, endMs } : undefined;
   },
 
-  async issue({ server, email, ca, binding, accountKey }, hosts, publish, replaces) {
+  async issue({ server, email, ca, binding, accountKey, byDns = [] }, hosts, publish, replaces) {
     const { Client: AcmeClient, crypto, axios } = await loadFor(ca);
     const client = new AcmeClient({
       directoryUrl: server,
@@ -84,20 +85,25 @@ export const acmeIssuer: AcmeIssuer = {
     await register(client, axios, email === undefined ? [] : [`mailto:${email}`]);
     const order = await createOrder(client, hosts, replaces === undefined ? undefined : await certificateId(replaces));
     const open = (await client.getAuthorizations(order)).filter(({ status }) => status !== 'valid');
-    const challenges = open.map(({ identifier, challenges: offered }): Challenge => {
-      const found = offered.find(({ type }) => type === 'http-01');
-      if (!found) throw new Error(`the ACME server offers no HTTP-01 challenge for ${identifier.value}`);
-      return found;
+    const challenges = open.map(({ identifier, wildcard, challenges: offered }) => {
+      const host = (wildcard === true ? '*.' : '') + identifier.value;
+      const wanted = byDns.includes(host) ? 'dns-01' : 'http-01';
+      const challenge = offered.find(({ type }) => type === wanted);
+      if (!challenge) throw new Error(`the ACME server offers no ${wanted.toUpperCase()} challenge for ${host}`);
+      return { host, challenge };
     });
-    const answers = await Promise.all(
-      challenges.map(async (one) => [one.token, await client.getChallengeKeyAuthorization(one)] as const),
-    );
-    if (answers.length > 0) await publish(new Map(answers));
+    const [http, dns] = [new Map<string, string>(), new Map<string, string>()];
+    for (const { host, challenge } of challenges) {
+      const answer = await client.getChallengeKeyAuthorization(challenge);
+      if (challenge.type === 'dns-01') dns.set(host, answer);
+      else http.set(challenge.token, answer);
+    }
+    await publish(http, dns);
     await Promise.all(
-      challenges.map(async (challenge, i) => {
+      challenges.map(async ({ host, challenge }) => {
         await client.completeChallenge(challenge);
         await client.waitForValidStatus(challenge).catch((error: unknown) => {
-          throw new Error(`${open[i]?.identifier.value ?? ''}: ${errorText(error)}`, { cause: error });
+          throw new Error(`${host}: ${errorText(error)}`, { cause: error });
         });
       }),
     );

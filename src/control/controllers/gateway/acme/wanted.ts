@@ -2,6 +2,7 @@
 import { asksForCertificates } from '../../../../api/gateway/certificate-requests.js';
 import type { KubeObject } from '../../../../api/object.js';
 import type { MayUseHost } from './host-owners.js';
+import { providerFor, type DnsProvider } from '../../../../dns-providers/settings.js';
 
 /** An object that names a Secret for hosts that it serves. */
 export interface TlsUser {
@@ -15,6 +16,8 @@ export interface WantedCertificate {
   readonly secretName: string;
   /** Sorted, each once. */
   readonly hosts: readonly string[];
+  /** The hosts that are validated by DNS-01, with their providers. */
+  readonly byDns: ReadonlyMap<string, DnsProvider>;
   /** Who is told how it went. */
   readonly owners: readonly KubeObject[];
 }
@@ -25,28 +28,39 @@ export interface Wanted {
   readonly problems: readonly { readonly object: KubeObject; readonly message: string }[];
 }
 
-export function wantedCertificates(users: readonly TlsUser[], mayUse: MayUseHost): Wanted {
+export function wantedCertificates(
+  users: readonly TlsUser[],
+  mayUse: MayUseHost,
+  providers: readonly DnsProvider[],
+): Wanted {
   const certificates = new Map<string, WantedCertificate>();
   const problems: { object: KubeObject; message: string }[] = [];
   for (const { object, secretName, hosts } of users.filter((user) => asksForCertificates(user.object))) {
     const problem = (message: string) => problems.push({ object, message });
-    const usable = hosts.filter((host) => isPublicName(host) && mayUse(object.metadata.namespace ?? '', host));
+    const namespace = object.metadata.namespace ?? '';
+    const usable: string[] = [];
+    const byDns = new Map<string, DnsProvider>();
     for (const host of hosts) {
-      if (host.startsWith('*.'))
-        problem(`${host}: wildcard certificates need a DNS-01 challenge; use cert-manager for them`);
-      else if (!isPublicName(host)) problem(`"${host}" is not a public DNS name`);
-      else if (!mayUse(object.metadata.namespace ?? '', host)) problem(`${host} belongs to another namespace`);
+      const provider = providerFor(providers, 'certificates', namespace, host);
+      if (!isPublicName(host.replace(/^\*\./, ''))) problem(`"${host}" is not a public DNS name`);
+      else if (!mayUse(namespace, host)) problem(`${host} belongs to another namespace`);
+      else if (host.startsWith('*.') && !provider)
+        problem(`${host}: a wildcard certificate needs a DNS provider that allows this domain for this namespace`);
+      else {
+        usable.push(host);
+        if (provider) byDns.set(host, provider);
+      }
     }
     if (hosts.length === 0) problem('there is no host to get a certificate for');
     if (!secretName) problem('no Secret in this namespace is named for the certificate');
     if (!secretName || usable.length === 0) continue;
-    const namespace = object.metadata.namespace ?? '';
     const key = `${namespace}/${secretName}`;
     const before = certificates.get(key);
     certificates.set(key, {
       namespace,
       secretName,
       hosts: [...new Set([...(before?.hosts ?? []), ...usable])].toSorted(),
+      byDns: new Map([...(before?.byDns ?? []), ...byDns]),
       owners: [...(before?.owners ?? []), object],
     });
   }

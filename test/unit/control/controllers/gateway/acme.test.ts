@@ -12,6 +12,7 @@ import {
   type RenewalWindow,
 } from '../../../../../src/control/controllers/gateway/acme/issuer.js';
 import { harness, type Harness } from '../harness.js';
+import { dnsNetwork } from '../../../../../src/dns-providers/network.js';
 
 const DAY_MS = 86_400_000;
 
@@ -41,7 +42,7 @@ describe('certificates of an ACME issuer', () => {
       replaced = replaces;
       assert.equal(accountKey, 'account');
       asked.push([...hosts]);
-      await publish(new Map([['token', 'answer']]));
+      await publish(new Map([['token', 'answer']]), new Map());
       if (fails !== undefined) throw fails;
       return { certificate: certificate(hosts), key: 'key' };
     },
@@ -67,7 +68,7 @@ describe('certificates of an ACME issuer', () => {
       answers.push(`${address} ${token}`);
       return map('skein-acme-challenges')?.data?.[token];
     };
-    await h.run(acmeController(h, { issuer, probe }));
+    await h.run(acmeController(h, { issuer, probe, dns: dnsNetwork(h) }));
   });
   afterEach(() => h.stop());
 

@@ -1,0 +1,150 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer, type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { seededRandom } from '../../../src/base/random.js';
+import { dnsNetwork } from '../../../src/dns-providers/network.js';
+import { readProviders } from '../../../src/dns-providers/settings.js';
+import type { RecordChange } from '../../../src/dns-providers/zone.js';
+import { startCloudflareApi } from './cloudflare-api.js';
+import { providerSecret, startNameServer, type NameServer } from './name-server.js';
+
+const network = (clock: Clock = systemClock) => dnsNetwork({ clock, random: seededRandom(1) });
+
+function providerOf(data: Record<string, string>) {
+  const { valid, problems } = readProviders([providerSecret(data)]);
+  assert.ok(valid[0], problems[0]?.message);
+  return valid[0];
+}
+
+const zoneOf = (data: Record<string, string>, clock?: Clock) => network(clock).zone(providerOf(data));
+
+const change = (
+  action: RecordChange['action'],
+  name: string,
+  type: RecordChange['type'],
+  ...values: string[]
+): RecordChange => ({
+  action,
+  name: `${name}.example.com`,
+  type,
+  values,
+});
+
+function zoneContract(settings: () => Record<string, string>) {
+  const read = async (name: string, type: RecordChange['type']) =>
+    (await (await zoneOf(settings())).read(`${name}.example.com`, type)).toSorted();
+  const apply = async (...changes: RecordChange[]) => (await zoneOf(settings())).apply(changes);
+
+  it('replaces the addresses of a host, also of a wildcard, and does so again without an error', async () => {
+    for (const name of ['www', '*.apps']) {
+      await apply(
+        change('replace', name, 'A', '192.0.2.1', '192.0.2.2'),
+        change('replace', name, 'AAAA', '2001:db8::1'),
+      );
+      assert.deepEqual(await read(name, 'AAAA'), ['2001:db8::1']);
+      for (let round = 0; round < 2; round++)
+        await apply(change('replace', name, 'A', '192.0.2.2', '192.0.2.3'), change('replace', name, 'AAAA'));
+      assert.deepEqual(await read(name, 'A'), ['192.0.2.2', '192.0.2.3']);
+      assert.deepEqual(await read(name, 'AAAA'), []);
+    }
+  });
+
+  it('adds and removes a text beside the others of the name', async () => {
+    for (const text of ['one', 'two words', 'one']) await apply(change('add', '_note', 'TXT', text));
+    assert.deepEqual(await read('_note', 'TXT'), ['one', 'two words']);
+    await apply(change('remove', '_note', 'TXT', 'one', 'absent'));
+    assert.deepEqual(await read('_note', 'TXT'), ['two words']);
+  });
+
+  it('changes nothing if one name has a CNAME record', async () => {
+    const changes = [change('replace', 'new', 'A', '192.0.2.9'), change('replace', 'alias', 'A', '192.0.2.9')];
+    await assert.rejects(apply(...changes), /alias.example.com has a CNAME record/);
+    assert.deepEqual(await read('new', 'A'), []);
+    assert.deepEqual(await read('alias', 'A'), []);
+  });
+}
+
+describe('a zone that takes RFC 2136 updates', function () {
+  this.timeout(60_000);
+  let names: NameServer;
+  before(async () => (names = await startNameServer({ zone: 'example.com', records: ['alias CNAME ns'] })));
+  after(() => names?.stop());
+  const update = [change('add', '_x', 'TXT', 'x')];
+
+  zoneContract(() => names.secretData('*'));
+
+  it('tells whether its name servers have a record', async () => {
+    const provider = providerOf(names.secretData('*'));
+    assert.equal(await network().isPublished(provider, '_p.example.com', ['p']), false);
+    await (await network().zone(provider)).apply([change('add', '_p', 'TXT', 'p')]);
+    assert.equal(await network().isPublished(provider, '_p.example.com', ['p']), true);
+    assert.deepEqual(await names.resolve('_p.example.com', 'TXT'), ['p']);
+  });
+
+  it('says what is wrong with the key, the zone or the clock', async () => {
+    const failing = async (data: object, clock?: Clock) =>
+      (await zoneOf({ ...names.secretData('*'), ...data }, clock)).apply(update);
+    await assert.rejects(failing({ tsigSecret: 'd3Jvbmc=' }), /the TSIG secret is wrong/);
+    await assert.rejects(failing({ tsigKeyName: 'other' }), /does not accept this TSIG key/);
+    await assert.rejects(failing({ zone: 'example.org' }), /NOTAUTH|BADKEY|REFUSED/);
+    await assert.rejects(failing({}, { ...systemClock, nowMs: () => Date.now() - 3_600_000 }), /clock differs/);
+    assert.deepEqual(await names.resolve('_x.example.com', 'TXT'), []);
+  });
+
+  it('believes no answer that is unsigned, wrongly signed, cut short or missing', async () => {
+    const answers: [(request: Buffer) => Buffer, RegExp][] = [
+      [() => Buffer.concat([Buffer.from([0, 12]), Buffer.alloc(12)]), /not signed/],
+      [(request) => request, /not signed/],
+      [() => Buffer.from([0, 3, 1, 2, 3]), /not a DNS message/],
+      [() => Buffer.from([0, 40, 1]), /closed without an answer/],
+    ];
+    for (const [answer, message] of answers) {
+      const server = createServer((socket) =>
+        socket.on('error', () => undefined).once('data', (request: Buffer) => socket.end(answer(request))),
+      );
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const zone = await zoneOf({
+        ...names.secretData('*'),
+        server: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+      });
+      await assert.rejects(zone.apply(update), message).finally(() => server.close());
+    }
+  });
+});
+
+describe('a zone at Cloudflare', function () {
+  this.timeout(60_000);
+  let directory: string;
+  let api: Awaited<ReturnType<typeof startCloudflareApi>>;
+  before(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'skein-cloudflare-'));
+    api = await startCloudflareApi(directory, 'example.com', [
+      { name: 'alias.example.com', type: 'CNAME', content: 'example.com' },
+      { name: 'hidden.example.com', type: 'A', content: '192.0.2.1', proxied: true },
+    ]);
+  });
+  after(async () => {
+    api?.stop();
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  zoneContract(() => api.secretData);
+
+  it('keeps a host behind the proxy', async () => {
+    await (await zoneOf(api.secretData)).apply([change('replace', 'hidden', 'A', '192.0.2.2')]);
+    assert.deepEqual(
+      api.records('hidden.example.com').map(({ content, proxied }) => [content, proxied]),
+      [['192.0.2.2', true]],
+    );
+  });
+
+  it('says what is wrong with the token or the zone', async () => {
+    const failing = async (data: object) => (await zoneOf({ ...api.secretData, ...data })).read('www.example.com', 'A');
+    await assert.rejects(failing({ apiToken: 'wrong' }), /Cloudflare: Authentication error/);
+    await assert.rejects(failing({ zone: 'example.org' }), /no access to a zone example.org/);
+  });
+});
