@@ -88,10 +88,12 @@ export async function runHollowNodes(port: MessagePort, count: number): Promise<
   }
 }
 
-async function startNode(
+/** `subnet` is the first three numbers of its pods' addresses. */
+export async function startNode(
   client: Client,
   number: number,
   nodes: Pick<Informer<Node>, 'addHandler'>,
+  subnet = `10.${number >> 8}.${number & 255}`,
 ): Promise<NodeRegistration> {
   const random = seededRandom(number + 1);
   const address = addressOf(number);
@@ -99,7 +101,7 @@ async function startNode(
   const reserve = (sandboxId: string) => {
     const host = taken.get(sandboxId) ?? taken.size + 2;
     taken.set(sandboxId, host);
-    return Promise.resolve([`10.${number >> 8}.${number & 255}.${host}`]);
+    return Promise.resolve([`${subnet}.${host}`]);
   };
   const network = { reserve, attach: reserve, detach: () => Promise.resolve() };
   const runtime = new FakeRuntime(

@@ -24,6 +24,7 @@ import { volumes } from './volumes.js';
 import { watch } from './watch.js';
 import { witness } from './witness.js';
 import { writes } from './writes.js';
+import { workers } from './workers.js';
 
 const BENCHES: readonly Bench[] = [
   kubernetes,
@@ -48,6 +49,7 @@ const BENCHES: readonly Bench[] = [
   sitesBench,
   badLinkBench,
   homeFailoverBench,
+  workers,
 ];
 
 const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--seconds N]

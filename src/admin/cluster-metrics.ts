@@ -3,9 +3,9 @@ import type { Clock } from '../base/clock.js';
 import { APISERVICES } from '../api/resource.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import type { APIService } from '../api/types/apiregistration-v1.js';
-import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { metricText } from '../node/kubelet/server/prometheus-text.js';
 import type { ObjectReader } from '../store/object-store.js';
+import { VERSION } from '../api/features/build-version.js';
 
 const { major, minor, gitVersion, gitCommit, gitTreeState, buildDate, goVersion, compiler, platform } = VERSION;
 

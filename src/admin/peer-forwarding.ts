@@ -1,5 +1,5 @@
 /**
- * Passes the requests of `skein upgrade` and `skein chaos` on to a peer that the command cannot reach itself, as one behind a NAT.
+ * Passes the requests of `skein upgrade`, `skein chaos` and `skein peer` on to a worker, or to a peer that the command cannot reach itself.
  * `/skein/v1/via/NAME/skein/v1/upgrade` is `/skein/v1/upgrade` of that peer.
  *
  * The caller is authorized here, for the whole path. The other peer sees an administrator's certificate, so only these paths pass.
@@ -14,7 +14,7 @@ import type { RouteCall } from '../control/apiserver/http/routes.js';
 import { sendBytes } from '../control/apiserver/http/response.js';
 import { ADMIN, type CertificatePem, type ClusterCa } from '../security/ca/authority.js';
 
-const FORWARDED = ['skein/v1/status', 'skein/v1/upgrade', 'skein/v1/chaos'];
+const FORWARDED = ['skein/v1/status', 'skein/v1/upgrade', 'skein/v1/chaos', 'skein/v1/role'];
 const USER = 'system:skein:forwarder';
 const CERTIFICATE_LIFE_MS = 24 * 3_600_000;
 const MAX_ANSWER_BYTES = 16 * 2 ** 20;

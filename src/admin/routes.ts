@@ -21,6 +21,7 @@ import { namespaceStart } from './namespace-start.js';
 import type { PeerForwarder } from './peer-forwarding.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
 import { registryRoutes, type RegistryHandlers } from './registry/routes.js';
+import { workerRoutes, type WorkerHandlers } from './workers/routes.js';
 
 const ROOT = '/skein/v1/';
 const [KIB, GIB] = [2 ** 10, 2 ** 30];
@@ -47,6 +48,14 @@ interface TokenReach {
   readonly dial: string | undefined;
 }
 
+/** What a token admits: any machine, unless told. */
+interface TokenRole {
+  readonly witness: boolean;
+  readonly worker: boolean;
+  /** Only this node, for a change of its role. */
+  readonly node: string | undefined;
+}
+
 export interface AdminDeps {
   readonly caPem: string;
   /** `localAddress`: at which of this machine's addresses the request arrived. */
@@ -58,7 +67,7 @@ export interface AdminDeps {
   readonly tokens: {
     create(
       ttlSeconds: number,
-      witness: boolean,
+      role: TokenRole,
       reach: TokenReach,
     ): Promise<{ readonly token: string; readonly id: string; readonly expires: string }>;
     list(): Promise<readonly { readonly id: string; readonly expires: string }[]>;
@@ -69,6 +78,9 @@ export interface AdminDeps {
   /** Loads an image archive and returns the tags it brought. */
   importImage(archive: Readable): Promise<readonly string[]>;
   readonly registry: () => Promise<RegistryHandlers>;
+  readonly workers: () => Promise<WorkerHandlers>;
+  /** Prepares this peer to come back as a worker, with that token, once it is removed. */
+  demote(token: string): Promise<void>;
   readonly history: HistoryDeps;
   readonly conflicts: ConflictsDeps;
   readonly backup: BackupDeps;
@@ -90,6 +102,7 @@ export const createAdminApi = (deps: AdminDeps): PathExtension => ({
     ...clusterRoutes(deps),
     ...transferRoutes(deps),
     ...registryRoutes(deps.registry, WHO_AM_I),
+    ...workerRoutes(deps.workers),
   ],
   preflight: (request, response) => deps.dashboard.allowPeerOrigin(request, response),
 });
@@ -207,13 +220,17 @@ function clusterRoutes(deps: AdminDeps): Route[] {
     deadlineMs: MINUTE,
     serve,
   });
-  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body), isForWitness(body), reachOf(body));
+  const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body), roleOf(body), reachOf(body));
   const revokeToken = async ({ rest }: RouteCall) => {
     if (!(await deps.tokens.revoke(rest))) throw notFoundPath();
     return { id: rest };
   };
   const listTokens = async () => ({ items: await deps.tokens.list() });
   const removePeer = ({ rest, url }: RouteCall) => deps.removePeer(rest, url.searchParams.get('force') === 'true');
+  const demote = async ({ body }: RouteCall) => {
+    await deps.demote(body.toString());
+    return { role: 'worker' };
+  };
   const status = () => deps.status();
   const network = ({ url }: RouteCall) => deps.network(url.searchParams.get('test') === 'true');
   const upgradeState = () => deps.upgrades.state();
@@ -227,6 +244,7 @@ function clusterRoutes(deps: AdminDeps): Route[] {
     route('POST', 'tokens', { maxBytes: 64 * KIB }, json(createToken, 201)),
     route('DELETE', 'tokens/*', 'none', json(revokeToken)),
     route('DELETE', 'peers/*', 'none', json(removePeer)),
+    route('POST', 'role', { maxBytes: 16 * KIB }, json(demote)),
     route('GET', 'upgrade', 'none', json(upgradeState)),
     route('GET', 'chaos', 'none', json(chaosState)),
     route('POST', 'chaos', { maxBytes: 4 * KIB }, json(chaos, 202)),
@@ -280,10 +298,13 @@ function transferRoutes(deps: AdminDeps): Route[] {
 }
 
 /** Of a body that {@link ttlOf} has accepted. */
-function isForWitness(body: Buffer): boolean {
-  const { witness = false } = JSON.parse(body.toString()) as { witness?: unknown };
+function roleOf(body: Buffer): TokenRole {
+  const { witness = false, worker = false, node, dial } = JSON.parse(body.toString()) as Record<string, unknown>;
   if (typeof witness !== 'boolean') throw badRequest('witness must be true or false');
-  return witness;
+  if (typeof worker !== 'boolean') throw badRequest('worker must be true or false');
+  if (node !== undefined && (typeof node !== 'string' || node === '')) throw badRequest('node must be a name');
+  if (worker && (witness || dial !== undefined)) throw badRequest('a worker token cannot have witness or dial');
+  return { witness, worker, node };
 }
 
 /** Of a body that {@link ttlOf} has accepted. */

@@ -28,12 +28,12 @@ import { createApi } from './api.js';
 import type { AgentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
-import { createContainment, failStopClock, surviveUncaughtErrors, type WatchdogLink } from './containment.js';
+import { createContainment, failStopClock, type WatchdogLink } from './containment.js';
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
 import { Certificates } from '../security/identity/certificates.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
-import { enrol, kubernetesIp, type Enrolment, type MachineNames } from './identity.js';
+import { enrol, type Enrolment, type MachineNames } from './identity.js';
 import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
 import { createMesh, type Mesh, type MeshView } from './mesh.js';
@@ -50,6 +50,10 @@ import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from './run-options.js';
 import { createRegistry } from './registry.js';
+import { kubernetesIp } from './service-addresses.js';
+import { plainStartError, surviveUncaughtErrors } from './start-errors.js';
+import { createWorkers, workerAddresses } from './workers.js';
+import { WorkerDirectory } from '../cluster/workers/directory.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
@@ -117,17 +121,6 @@ function createTracing(tools: AgentBase, config: AgentConfig): OtlpTracer | unde
 const removedText = (dataDir: string) =>
   `this machine was removed from the cluster; to bring it back, empty ${dataDir} and join with a new token`;
 
-/** A taken port in words. */
-function plainStartError(error: unknown): unknown {
-  const { code, address, port } = error as { code?: string; address?: string; port?: number };
-  if (code === 'EADDRNOTAVAIL') {
-    const why = `the address ${address} is not on this machine: --listen-address is one that is, --address may be another`;
-    return new Error(why, { cause: error });
-  }
-  if (code !== 'EADDRINUSE') return error;
-  return new Error(`the address ${address}:${port} is in use: another agent, or give other ports`, { cause: error });
-}
-
 const aborted = (signal: AbortSignal) =>
   new Promise<void>((resolve) => {
     if (signal.aborted) resolve();
@@ -167,19 +160,42 @@ async function assemble(
   const store = createStore(storeBase, config, enrolment, mesh, registry, disk, seal);
   const { replica } = store;
   mesh.gossipState(replica);
+  const directory = new WorkerDirectory();
   const certificates = new Certificates(base, enrolment.ca, identity, {
     dataDir: config.dataDir,
     apiUrl: () => `https://${config.listenAddress ?? address.own}:${config.apiPort}`,
-    request: () => ({ ...names(), serviceIp: kubernetesIp(identity.serviceCidr) }),
+    request: () => {
+      const { addresses: own, dnsNames } = names();
+      return {
+        addresses: [...own, ...workerAddresses(directory)],
+        dnsNames,
+        serviceIp: kubernetesIp(identity.serviceCidr),
+      };
+    },
     lifeMs: config.certificateHours * 3_600_000,
   });
   // Loaded on demand: the policy's schema costs memory.
   const audit =
     config.auditPolicyFile === undefined ? undefined : (await import('./audit.js')).createAudit(base, config);
-  const sites = createSites(base, { mesh, objects: replica, certificates, address }, config, listenHost);
+  const sites = createSites(
+    base,
+    { mesh, objects: replica, certificates, address, workers: directory },
+    config,
+    listenHost,
+  );
   const { addresses } = sites;
   const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, sites, store, registry, audit);
   const { nodeName, peerId } = identity;
+  const workers = createWorkers(base, config, {
+    identity,
+    ca: () => enrolment.ca,
+    certificates,
+    mesh,
+    replica,
+    api,
+    directory,
+    onFailure,
+  });
   const apiDeps = { ...base, client: api.client };
   const containment = createContainment(
     { ...apiDeps, membership: mesh.membership, ca: enrolment.ca, renewals: certificates, watchdog, addresses },
@@ -208,11 +224,12 @@ async function assemble(
     serviceCidr: identity.serviceCidr,
     ipv6,
     certificates,
-    peerMesh: mesh.peerMesh,
+    peerMesh: workers.pathMesh,
     sites,
     peerServers,
     isCurrent,
     registry: images,
+    handlers: [images.blobHandler],
     access: api,
   };
   const node = new NodeNameClaim(
@@ -228,7 +245,7 @@ async function assemble(
     config.dataDir,
   );
   const server = api.createServer(
-    { importImage: (archive) => node.importImage(archive), registry: images.handlers },
+    { importImage: (archive) => node.importImage(archive), registry: images.handlers, workers },
     () => containment.warnings(),
   );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
@@ -270,6 +287,7 @@ async function assemble(
     certificates,
     move,
     api.followers,
+    workers.service,
     server,
     ...containment.services,
     ...(config.safeMode ? control : [ipv6, ...control, damage, images.service, node]),

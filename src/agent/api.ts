@@ -5,7 +5,7 @@ import { noMetrics, type Metrics } from '../base/metrics.js';
 import type { VersionRange } from '../base/version-range.js';
 import { uuid, type Random } from '../base/random.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
-import { ApiError, type Status } from '../api/errors.js';
+import { ApiError, badRequest, type Status } from '../api/errors.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import type { Node } from '../api/types/core-v1.js';
 import { InProcessClient } from '../control/apiserver/client.js';
@@ -39,7 +39,7 @@ import { ClusterMetrics } from '../admin/cluster-metrics.js';
 import { processHarm } from '../admin/chaos.js';
 import { Dashboard, dashboardPeers } from '../admin/dashboard.js';
 import { fencedStore } from '../cluster/fencing.js';
-import { kubernetesIp, type Enrolment } from './identity.js';
+import type { Enrolment } from './identity.js';
 import { createNodeHeartbeats } from '../cluster/liveness.js';
 import { verifiedAs } from '../cluster/network/node-addresses.js';
 import type { PeerRemoval } from '../cluster/peer-removal.js';
@@ -57,11 +57,22 @@ import { storeWarnings } from '../cluster/store-damage.js';
 import { createTokenStore } from '../admin/tokens.js';
 import { tracedStore } from '../cluster/write-tracing.js';
 import { isUpstreamKubelet } from '../api/node-kinds.js';
+import { kubernetesIp } from './service-addresses.js';
+import type { Workers } from './workers.js';
+import type { UserInfo } from '../security/authn/user.js';
+import { NODES } from '../api/resource.js';
+import { workerIdOf } from '../api/workers/nodes.js';
 
 /** Sockets to one kubelet at most; each open log or exec takes one. */
 const SOCKETS_PER_NODE = 256;
 
+/** What skein's own routes need of parts that are created after the API. */
+type LaterParts = Pick<AdminDeps, 'importImage' | 'registry'> & { readonly workers: Workers };
+
 export interface Api {
+  readonly workerScopes: ApiPipeline['workerScopes'];
+  /** A client whose writes pass admission as that user's. */
+  clientOf(user: UserInfo): InProcessClient;
   readonly reads: ObjectReads;
   readonly client: InProcessClient;
   readonly serviceAccounts: ServiceAccounts;
@@ -78,7 +89,7 @@ export interface Api {
   /** A client whose writes are refused once the role has another holder. */
   clientFor(role: string, epoch: number): InProcessClient;
   /** The HTTPS server. `warnings` are added to those of `skein status`. */
-  createServer(images: Pick<AdminDeps, 'importImage' | 'registry'>, warnings: () => readonly string[]): ApiServer;
+  createServer(parts: LaterParts, warnings: () => readonly string[]): ApiServer;
 }
 
 export function createApi(
@@ -136,6 +147,7 @@ export function createApi(
       ? new ServiceGroup('apiserver-parts', [pipeline.followers, audit.file], base.log)
       : pipeline.followers,
     clientFor: fencedClients(replica, pipeline, random, metrics),
+    clientOf: (user) => new InProcessClient({ store: pipeline.server.store, reads, random }, { user }),
     createServer: (images, warnings) =>
       new ApiServer(
         {
@@ -222,7 +234,7 @@ function createExtension(
   replica: Replica,
   release: KubernetesRelease,
   client: InProcessClient,
-  images: Pick<AdminDeps, 'importImage' | 'registry'>,
+  { workers, ...images }: LaterParts,
   warnings: () => readonly string[],
   { sessions, oidc, ...history }: HistoryDeps & Pick<ApiPipeline, 'sessions' | 'oidc'>,
   logs: LogsDeps,
@@ -231,7 +243,11 @@ function createExtension(
   const { clusterId, clusterCidr, serviceCidr } = identity;
   const { membership } = mesh;
   const tokens = createTokenStore(client);
+  const isWorker = (name: string) =>
+    workerIdOf(replica.get({ group: '', resource: 'nodes', namespace: '', name })) !== undefined;
   const joinDeps = {
+    isWorker,
+    hasWorkers: () => workers.list().length > 0,
     ...base,
     ca,
     tokens,
@@ -277,12 +293,16 @@ function createExtension(
         ...warnings(),
         ...mesh.warnings(),
         ...release.warnings(),
+        ...workers.warnings(),
       ]),
       kubernetes: release.state,
+      workers: workers.list(),
     }),
     join: (body, witness, localAddress) => joins.atApi(body, witness, localAddress),
     tokens: {
-      create: async (ttlSeconds, witness, { address: named, dial }) => {
+      create: async (ttlSeconds, { witness, worker, node }, { address: named, dial }) => {
+        const refusal = worker ? workers.refusal() : undefined;
+        if (refusal !== undefined) throw badRequest(refusal);
         const target = dial === undefined ? undefined : joins.dialTarget(dial);
         const ttlMs = ttlSeconds * 1000;
         const request = {
@@ -290,18 +310,29 @@ function createExtension(
           caHash: ca.hash,
           ttlMs,
           witness,
+          worker,
+          ...(node === undefined ? {} : { node }),
           dials: target !== undefined,
         };
         const token = await createToken({ clock, random, store: tokens }, request);
         const { id, expiresMs } = parseToken(token, clock.nowMs());
         if (target) joins.dial(id, target, ttlMs);
-        return { token, id, expires: rfc3339(expiresMs), address: named, dial, ...(witness ? { witness } : {}) };
+        return {
+          token,
+          id,
+          expires: rfc3339(expiresMs),
+          address: named,
+          dial,
+          ...(witness ? { witness } : {}),
+          ...(worker ? { worker } : {}),
+        };
       },
       list: async () =>
-        (await tokens.list()).map(({ id, expiresMs, witness }) => ({
+        (await tokens.list()).map(({ id, expiresMs, witness, worker }) => ({
           id,
           expires: rfc3339(expiresMs),
           ...(witness ? { witness } : {}),
+          ...(worker ? { worker } : {}),
         })),
       revoke: (id) => {
         joins.revoked(id);
@@ -309,12 +340,19 @@ function createExtension(
       },
     },
     removePeer: async (name, force) => {
+      await history.fresh();
+      if (isWorker(name) && !replica.registry?.peers.some((peer) => peer.name === name)) {
+        await client.delete(NODES, '', name);
+        return { worker: name };
+      }
       const request: PeerRemoval = { removePeer: { name, force } };
       const { code, body } = await replica.write(uuid(random), request);
       if (code >= 300) throw ApiError.fromStatus(body as Partial<Status>);
       return body;
     },
     ...images,
+    workers: workers.handlers,
+    demote: (token) => workers.demote(token),
     history,
     logs,
     conflicts: { registry: history.registry, conflicts: () => replica.conflicts, fresh: () => history.fresh() },
@@ -327,7 +365,12 @@ function createExtension(
     },
     upgrades: new Upgrades({ serverOf: (name) => sites.servers.kubelet(name) }),
     network: (test) => sites.reports.collect(test),
-    forwarder: new PeerForwarder({ clock, ca, servers: sites.servers }),
+    forwarder: new PeerForwarder({
+      clock,
+      ca,
+      // A worker's API port leads to a peer.
+      servers: { api: (name) => (isWorker(name) ? sites.servers.kubelet(name) : sites.servers.api(name)) },
+    }),
     sessions,
     oidc,
     dashboard: new Dashboard({ self: membership.self.name, peers: () => dashboardPeers(membership) }),

@@ -9,6 +9,7 @@ import { parse as parseYaml } from 'yaml';
 import * as z from 'zod';
 import { hasJoined } from '../security/ca/has-identity.js';
 import { parseCidr } from '../base/ipv4.js';
+import { DEFAULT_CLUSTER_CIDR } from './pod-range.js';
 import { isClusterPrefix } from '../api/cluster-ipv6.js';
 import { canonicalNetwork } from '../node/ingress/emitter.js';
 import { parseOffer } from '../node/devices/offers.js';
@@ -192,7 +193,9 @@ export const agentConfigSchema = z.strictObject({
     .refine((bytes) => bytes === 0 || (bytes >= 576 && bytes <= 65_000), 'must be 0, or from 576 to 65000')
     .default(0)
     .describe("MTU of pods in bytes; 0 derives it from the machine's link. Paths that carry less are detected"),
-  clusterCidr: cidr.default('10.244.0.0/16').describe('CIDR range for pod addresses; each node gets a /24 of it'),
+  clusterCidr: cidr
+    .default(DEFAULT_CLUSTER_CIDR)
+    .describe('CIDR range for pod addresses in a new cluster; each node gets a /24 of it'),
   serviceCidr: cidr.default('10.96.0.0/12').describe('CIDR range for Service cluster IPs'),
   ipv6Prefix: z
     .string()

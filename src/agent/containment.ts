@@ -1,7 +1,6 @@
 /** Wires fault containment into the agent: the quarantine, supervisors for components, and the link to the watchdog. */
 import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
-import { errorText } from '../base/log.js';
 import type { TlsMaterial, TlsRenewals } from '../base/tls.js';
 import type { Client } from '../client/client.js';
 import type { Supervisor } from '../client/supervisor.js';
@@ -58,16 +57,6 @@ export function createContainment(deps: ContainmentDeps, config: AgentConfig): C
     supervisor: createSupervisor(watchdog.tracker, quarantine),
     warnings: () => quarantine.warnings(),
   };
-}
-
-/** From now on, an exception that nothing catches is logged and counted, and ends only the callback or promise it came from. */
-export function surviveUncaughtErrors({ log, metrics }: ComponentBase): void {
-  const total = metrics.counter('skein_uncaught_errors_total', 'Exceptions and rejections that nothing handled');
-  const report = (error: unknown) => {
-    total.inc();
-    log.error('uncaught error', { error: errorText(error), stack: error instanceof Error ? error.stack : undefined });
-  };
-  process.on('uncaughtException', report).on('unhandledRejection', report);
 }
 
 /** For the store, which must not go on from a half-made change: an exception in one of its timers restarts the agent. */

@@ -22,7 +22,6 @@ import type { Api } from './api.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { createMergeReporter } from '../cluster/partition-warnings.js';
-import { dnsIp, kubernetesIp } from './identity.js';
 import {
   createApiEndpoints,
   createMachineWatch,
@@ -39,6 +38,7 @@ import type { Store } from './store.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { nativeScript } from '../host/native.js';
 import { dnsNetwork } from '../dns-providers/network.js';
+import { dnsIp, kubernetesIp } from './service-addresses.js';
 
 /** After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in milliseconds. */
 const UNKNOWN_GRACE_MS = 15_000;

@@ -22,6 +22,8 @@ export interface EvictionParts {
   readonly peers: PeerImages;
   /** The node's conditions have changed. */
   readonly onChange: () => void;
+  /** No node fetches images from a worker, so it need keep none. */
+  readonly isWorker?: boolean;
 }
 
 export interface EvictionSettings {
@@ -58,7 +60,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       managed,
       room,
       nodeEvent,
-      keptElsewhere: (image) => keptElsewhere(parts.peers, image, server()),
+      keptElsewhere: async (image) => parts.isWorker === true || keptElsewhere(parts.peers, image, server()),
     },
     { highPercent: config.imageGcHighPercent, lowPercent: config.imageGcLowPercent },
   );

@@ -4,7 +4,6 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join as joinPath } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
-import { formatIp, parseCidr } from '../base/ipv4.js';
 import type { Random } from '../base/random.js';
 import { newPeerKey, peerIdOf } from '../p2p/libp2p/identity.js';
 import { ClusterCa, type ServingRequest } from '../security/ca/authority.js';
@@ -18,6 +17,8 @@ import { FORMATS } from '../store/formats.js';
 import type { AgentConfig } from './config.js';
 import { NAME_TAKEN_FILE } from '../cluster/node-name-claim.js';
 import { readFoundingFacts, removeFoundingFacts } from '../admin/offline/founding-file.js';
+import { foundingRanges } from './pod-range.js';
+import { kubernetesIp } from './service-addresses.js';
 
 export interface Enrolment {
   readonly identity: NodeIdentity;
@@ -41,18 +42,6 @@ interface Deps {
   readonly log: Logger;
 }
 
-/** The n-th address of a range, as text. */
-export function addressIn(cidr: string, n: number): string {
-  const range = parseCidr(cidr);
-  if (!range) throw new Error(`"${cidr}" is not an IPv4 range`);
-  return formatIp(range.base + n);
-}
-
-/** The ClusterIP of `default/kubernetes`: the first of the range. */
-export const kubernetesIp = (serviceCidr: string): string => addressIn(serviceCidr, 1);
-/** The ClusterIP of `kube-system/kube-dns`: the tenth of the range. */
-export const dnsIp = (serviceCidr: string): string => addressIn(serviceCidr, 10);
-
 /** By what this machine is called in its certificate. */
 export type MachineNames = Required<Pick<ServingRequest, 'addresses' | 'dnsNames'>>;
 
@@ -69,7 +58,7 @@ export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames
   const peerKey = await newPeerKey();
   const keys = { nodeName: config.name, peerId: peerIdOf(peerKey), peerKey };
   if (config.join === undefined) {
-    const { clusterCidr, serviceCidr } = restored ?? config;
+    const { clusterCidr, serviceCidr } = restored ?? foundingRanges(config, names.addresses);
     const identity = await foundCluster(deps, keys, {
       clusterCidr,
       serviceCidr,

@@ -14,6 +14,7 @@ import { machinePorts, type MachinePorts } from './machine-ports.js';
 import type { NodeDeps } from './kubelet.js';
 import { isReady } from '../api/readiness.js';
 import { defaultCertificate } from '../node/ingress/default-certificate.js';
+import { servesIngresses } from '../api/workers/nodes.js';
 
 export interface IngressSettings {
   readonly config: Pick<
@@ -55,7 +56,7 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
       recordsEvents: () => {
         const names = nodes
           .list()
-          .filter(isReady)
+          .filter((node) => isReady(node) && servesIngresses(node))
           .map(({ metadata }) => metadata.name ?? '');
         return (names.toSorted()[0] ?? nodeName) === nodeName;
       },

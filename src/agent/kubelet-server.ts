@@ -6,7 +6,6 @@ import type { MachineFacts } from '../host/machine-facts.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { buildInfo } from '../admin/cluster-metrics.js';
-import { dnsIp } from './identity.js';
 import { type NodeDeps } from './kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
 import { kubeletAuthorization } from '../security/authz/kubelet-access.js';
@@ -19,6 +18,7 @@ import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { NodeVolumes } from './volumes.js';
 import { machineSpec } from '../node/kubelet/server/machine-spec.js';
 import { cachedInventory } from '../host/inventory.js';
+import { dnsIp } from './service-addresses.js';
 
 export interface KubeletServerParts {
   readonly kubelet: Kubelet;

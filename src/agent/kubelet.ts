@@ -8,7 +8,6 @@ import type { Tracer } from '../base/tracing.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import type { Informer } from '../client/informer.js';
-import { VERSION } from '../control/apiserver/http/path-handler.js';
 import type { ManagedImages } from '../node/images/managed-images.js';
 import { ImageManager } from '../node/images/image-manager.js';
 import type { PeerImages } from '../node/images/peer-images.js';
@@ -20,6 +19,7 @@ import type { Runtime } from '../node/runtime/runtime.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import type { NodeIdentityOptions } from '../node/kubelet/node-identity.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
+import { VERSION } from '../api/features/build-version.js';
 
 export interface NodeDeps {
   readonly client: Client;

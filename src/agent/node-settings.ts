@@ -1,6 +1,6 @@
 /** What the parts of a node are told about their machine and cluster. */
 import type { KernelEvents } from '../node/network/kernel-events.js';
-import type { PeerMesh } from '../p2p/peer-mesh.js';
+import type { PathMesh } from '../node/network/paths/mesh.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import type { AgentConfig } from './config.js';
@@ -21,13 +21,16 @@ export interface NodeSettings {
   readonly serviceCidr: string;
   readonly ipv6: ClusterIpv6Setting;
   readonly certificates: Pick<Certificates, 'tls' | 'onRenewal'>;
-  readonly peerMesh: PeerMesh;
+  readonly peerMesh: PathMesh;
   readonly sites: Pick<Sites, 'addresses' | 'servers' | 'forNode'>;
-  /** The other live nodes, each with the `host:port` that its kubelet announces. */
+  /** The other live peers, each with the `host:port` that its kubelet announces. */
   readonly peerServers: () => readonly { readonly name: string; readonly server: string }[];
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
-  readonly registry: { readonly images: ClusterImages; readonly blobHandler: ExtraHandler };
+  readonly registry: { readonly images: ClusterImages };
+  /** More paths for the kubelet's server. */
+  readonly handlers: readonly ExtraHandler[];
+  readonly isWorker?: true;
   /** Who a caller of the kubelet is, and what it may. */
   readonly access: KubeletAccess;
 }

@@ -12,7 +12,6 @@ import { NodeNetwork } from '../node/network/network.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { runsPods } from './config-values.js';
 import { nodeReference } from './eviction.js';
-import { createIngress } from './ingress.js';
 import { type NodeDeps } from './kubelet.js';
 import { readMachineFacts } from '../host/machine-facts.js';
 import { leaveFormerRuntime } from '../node/runtime/previous-runtime.js';
@@ -38,7 +37,8 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const status = new EventEmitter<{ change: [] }>();
   const onStatusChange = () => void status.emit('change');
 
-  const ingress = await createIngress(deps, { config, nodeName, command: launchedCommand, nodes, hosts });
+  const routing = config.ingress ? await import('./ingress.js') : undefined;
+  const ingress = await routing?.createIngress(deps, { config, nodeName, command: launchedCommand, nodes, hosts });
   const servedPorts = async () => (await ingress?.ports()) ?? [];
   const networking = createNodeNetworking({ ...deps, nodes, servedPorts, onReady: onStatusChange }, settings);
   const { network, ruleEvents, dns, proxy } = networking;
@@ -59,12 +59,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     nodeName,
     (namespace, name) => kubelet.find(namespace, name)?.pod,
   );
-  const handlers = [
-    volumes.handler,
-    settings.registry.blobHandler,
-    ...(policies ? [policies.handler] : []),
-    podLogs.handler,
-  ];
+  const handlers = [volumes.handler, ...settings.handlers, ...(policies ? [policies.handler] : []), podLogs.handler];
   const server = createKubeletServer(
     deps,
     { kubelet, runtime, images, facts, volumeUse: volumes.use, handlers },

@@ -12,12 +12,12 @@ import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { createDevices } from './devices.js';
 import { createEviction } from './eviction.js';
-import { dnsIp } from './identity.js';
 import { createKubelet, type NodeDeps } from './kubelet.js';
 import type { NodeSettings } from './node-settings.js';
 import { type NodeNetworking } from './node-networking.js';
 import type { NodeVolumes } from './volumes.js';
 import { parseLabel, parseTaint } from './config-node.js';
+import { dnsIp } from './service-addresses.js';
 
 const IMAGE_REQUEST_TIMEOUT_MS = 10_000;
 
@@ -39,7 +39,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
   const peers = new HttpPeerImages(peerImageClient(settings, `linux/${facts.architecture}`, deps.clock), deps);
   const eviction = createEviction(
     deps,
-    { runtime, command: launchedCommand, peers, onChange: parts.onStatusChange },
+    { runtime, command: launchedCommand, peers, onChange: parts.onStatusChange, isWorker: settings.isWorker === true },
     { config, nodeName, server: () => labelOf({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }) },
   );
   const machine = { ...facts, pressure: eviction.pressure };

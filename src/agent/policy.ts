@@ -1,4 +1,5 @@
 /** NetworkPolicies on this machine: the enforcer put together, and the runtime that lets no container start ahead of its pod's policies. */
+import type { IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { launchedCommand } from '../host/launcher.js';
 import type { Node } from '../api/types/core-v1.js';
@@ -6,7 +7,7 @@ import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
 import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import { KernelEvents } from '../node/network/kernel-events.js';
-import { announce, announcementHandler, type Post } from '../node/policy/announcements.js';
+import { announce, announcementHandler, type AddressAnnouncement, type Post } from '../node/policy/announcements.js';
 import { PolicyEnforcer, type PodName, type PolicyEnforcerDeps } from '../node/policy/enforcer.js';
 import { TABLE_EVENTS } from '../node/policy/nftables.js';
 import { PacketFilter, PacketFilterUnusableError } from '../node/policy/packet-filter.js';
@@ -15,6 +16,8 @@ import type { NodeServers } from '../cluster/network/node-servers.js';
 import { nodeReference } from './eviction.js';
 import type { NodeDeps } from './kubelet.js';
 import { isReady } from '../api/readiness.js';
+import { isInPodRange, workerOf } from '../api/workers/nodes.js';
+import { certificateUser } from '../security/authz/kubelet-access.js';
 
 export interface NodePolicies {
   readonly enforcer: PolicyEnforcer;
@@ -49,9 +52,17 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
     { nodeName },
   );
   const isNodeReady = (name: string) => isReady(deps.nodes.get('', name));
+  /** A worker speaks only for its own pods, and only of addresses in its own range. */
+  const isBelieved = (request: IncomingMessage, { pod, addresses }: AddressAnnouncement) => {
+    const user = certificateUser(request);
+    const worker = user && workerOf(user);
+    if (!worker) return user !== undefined;
+    const node = deps.nodes.get('', worker.name);
+    return enforcer.nodeOf(pod) === worker.name && addresses.every((address) => isInPodRange(node, address));
+  };
   return {
     enforcer,
-    handler: announcementHandler((pod, addresses) => enforcer.ready(pod, addresses)),
+    handler: announcementHandler((pod, addresses) => enforcer.ready(pod, addresses), isBelieved),
     async ready(pod, addresses) {
       await enforcer.ready(pod, addresses);
       const nodes = [...enforcer.affected(pod)].filter(isNodeReady).slice(0, MAX_ANNOUNCEMENTS);

@@ -29,6 +29,8 @@ import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
 import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { NodeDeps } from './kubelet.js';
+import { workerOf } from '../api/workers/nodes.js';
+import { certificateUser } from '../security/authz/kubelet-access.js';
 
 export interface NodeVolumes {
   readonly claims: ClaimMounter;
@@ -114,7 +116,10 @@ export function createNodeVolumes(
     },
     nodeName,
   );
-  const transfers = transferHandler(replicated, deps.log);
+  const transfers = transferHandler(replicated, deps.log, (request) => {
+    const user = certificateUser(request);
+    return user !== undefined && workerOf(user) === undefined;
+  });
   const archives = archivesHandler({
     ...known,
     node: nodeName,

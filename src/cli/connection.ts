@@ -54,7 +54,9 @@ export function kubeconfigFiles(flags: ConnectionFlags, context: CliContext): st
     throw new CliError(
       found === 'forbidden'
         ? forbiddenText(local)
-        : `there is no ${local}: is the agent of this data directory running?`,
+        : isWorker(flags, context)
+          ? WORKER_TEXT
+          : `there is no ${local}: is the agent of this data directory running?`,
     );
   }
   const fromEnv = (context.env['KUBECONFIG'] ?? '').split(delimiter).filter((file) => file !== '');
@@ -67,9 +69,14 @@ export function kubeconfigFiles(flags: ConnectionFlags, context: CliContext): st
   if (found === 'readable') return [local];
   const own = join(context.homeDir, '.kube', 'config');
   if (existsSync(own)) return [own];
+  if (isWorker(flags, context)) throw new CliError(WORKER_TEXT);
   const why = found === 'forbidden' ? forbiddenText(local) : `there is neither ${local} nor ${own}`;
   throw new CliError(`no cluster to talk to: ${why}; name a kubeconfig with --kubeconfig`);
 }
+
+const WORKER_TEXT =
+  "a worker has no administrator's credentials: run this on a peer, or name a kubeconfig with --kubeconfig";
+const isWorker = (flags: ConnectionFlags, context: CliContext) => existsSync(join(dataDirOf(flags, context), 'worker'));
 
 /** To whom a file of the agent is closed. */
 export const forbiddenText = (file: string) => `this user may not read ${file}: use sudo, or a kubeconfig of your own`;

@@ -59,7 +59,20 @@ export async function connectToPeer(
   options: Options = {},
 ): Promise<HttpClient> {
   const { server } = credentialsFor(flags, context);
-  const forwarded = `${server.replace(/\/$/, '')}/skein/v1/via/${encodeURIComponent(peer.name)}`;
-  const found = await findPeer(peer, [urlOf(peer), server, forwarded], flags, context, options);
+  const found = await findPeer(
+    peer,
+    [urlOf(peer), server, forwardedTo(peer.name, flags, context)],
+    flags,
+    context,
+    options,
+  );
   return found ?? (await connect({ ...flags, server: urlOf(peer) }, context, options)).client;
 }
+
+/** For the upgrade and role routes of a worker, which the server that the flags mean forwards. */
+export async function connectToWorker(name: string, flags: ConnectionFlags, context: CliContext): Promise<HttpClient> {
+  return (await connect({ ...flags, server: forwardedTo(name, flags, context) }, context)).client;
+}
+
+const forwardedTo = (name: string, flags: ConnectionFlags, context: CliContext) =>
+  `${credentialsFor(flags, context).server.replace(/\/$/, '')}/skein/v1/via/${encodeURIComponent(name)}`;

@@ -25,7 +25,7 @@ const COMMANDS: readonly Entry[] = [
   { name: 'ui', summary: 'Open the dashboard, signed in', load: () => import('./commands/ui.js') },
   { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
   { name: 'token', summary: 'Create, list and revoke join tokens', load: () => import('./commands/token.js') },
-  { name: 'peer', summary: 'List and remove registered peers', load: () => import('./commands/peer.js') },
+  { name: 'peer', summary: 'List, remove, promote and demote peers', load: () => import('./commands/peer.js') },
   {
     name: 'kubeconfig',
     summary: 'Print the kubeconfig of the administrator',

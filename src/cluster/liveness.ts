@@ -1,7 +1,7 @@
 /** What controllers ask of the mesh: which nodes live, and where the API is served. Both from membership. */
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
-import { NODES } from '../api/resource.js';
+import { LEASES, NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { ApiEndpoint, ApiEndpoints, NodeLiveness } from '../control/controllers/index.js';
 import type { NodeHeartbeats } from '../control/apiserver/reads/node-leases.js';
@@ -11,6 +11,8 @@ import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { PathSummary } from './network/path-summary.js';
 import { internalIps } from '../api/cloud-nodes.js';
+import { KUBELET_LABEL } from '../api/node-kinds.js';
+import { workerMemberOf } from './workers/directory.js';
 
 /** What a peer spreads about itself with its heartbeats. */
 export interface PeerAttributes {
@@ -65,8 +67,9 @@ function holdersOf(membership: MembershipView): (name: string) => readonly Membe
 export function createMachineWatch(
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
   { membership, tcpProbe }: { readonly membership: MembershipView; readonly tcpProbe: TcpProbe },
-  reader: Pick<ObjectReader, 'list'>,
+  reader: Pick<ObjectReader, 'list' | 'get'>,
 ): MachineWatch {
+  const withoutRenewal = nodesWithoutRenewal(clock, reader);
   const watch = new MachineWatch({
     clock,
     log,
@@ -78,9 +81,9 @@ export function createMachineWatch(
       const nodeOf = ({ name }: Member) => nodes.find(({ metadata }) => metadata.name === name);
       const silent = members.filter(({ name }) => !heard.has(name)).map((one) => silencedMember(one, nodeOf(one)));
       const known = new Set(members.map(({ name }) => name));
-      const unheard = nodes.filter(({ metadata }) => !known.has(metadata.name ?? ''));
+      const unheard = withoutRenewal(nodes.filter(({ metadata }) => !known.has(metadata.name ?? '')));
       const hasNat = members.some((member) => attributesOf(member).behindNat === true);
-      return [...silent, ...unheard.map((node) => silencedNode(node, hasNat))];
+      return [...silent, ...unheard.map((node) => silencedNode(node, hasNat || isBehindNat(node)))];
     },
     heardOf: () =>
       new Set(
@@ -97,6 +100,31 @@ export function createMachineWatch(
   // Before the membership starts, so that the watch has looked when others hear of a death.
   membership.onChange(() => watch.look());
   return watch;
+}
+
+/** Two missed renewals, and half the time after which the node counts as lost. */
+const OVERDUE_MS = 25_000;
+
+/** Leaves out the nodes that live by their Lease and have renewed it lately, by this machine's clock: there may be a thousand. */
+function nodesWithoutRenewal(clock: Clock, reader: Pick<ObjectReader, 'get'>): (nodes: readonly Node[]) => Node[] {
+  let seen = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
+  return (nodes) => {
+    const [before, nowMs] = [seen, clock.monotonicMs()];
+    seen = new Map();
+    return nodes.filter(({ metadata: { name = '', labels } }) => {
+      if (labels?.[KUBELET_LABEL] === undefined) return true;
+      const key = { group: LEASES.group, resource: LEASES.resource, namespace: 'kube-node-lease', name };
+      const [version, last] = [reader.get(key)?.metadata.resourceVersion, before.get(name)];
+      const atMs = last && last.version === version ? last.atMs : nowMs;
+      seen.set(name, { version, atMs });
+      return nowMs - atMs >= OVERDUE_MS;
+    });
+  };
+}
+
+function isBehindNat(node: Node): boolean {
+  const { address, observedHosts = [] } = workerMemberOf(node) ?? {};
+  return observedHosts.some((host) => host !== address);
 }
 
 /** @param node its Node object, if there is one. */

@@ -2,8 +2,7 @@
  * Takes an agent and what it made off this machine. Works with whatever is there: after a half-way installation, after a half-way
  * removal, without a service at all. The program itself goes last, and only when nothing else is left.
  */
-import { readFile, realpath } from 'node:fs/promises';
-import { join } from 'node:path';
+import { realpath } from 'node:fs/promises';
 import type { Clock } from '../base/clock.js';
 import type { Command } from '../host/command.js';
 import { applyAll, STEP_TIMEOUT_MS } from './actions.js';
@@ -15,6 +14,7 @@ import { removeDataDirectory } from './data-directory.js';
 import { UNIT_NAME } from './layout.js';
 import { readOriginalState, readFootprint } from './observe.js';
 import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './footprint.js';
+import { nodeOf } from '../security/ca/has-identity.js';
 
 export interface RemovalDeps {
   readonly clock: Clock;
@@ -29,16 +29,6 @@ export interface Removal {
   /** Also program, unit and configuration. */
   readonly everything: boolean;
   readonly keepData: boolean;
-}
-
-/** The node that the data directory belongs to; undefined when it holds none. */
-export async function nodeOf(dataDir: string): Promise<string | undefined> {
-  try {
-    const text = await readFile(join(dataDir, 'pki/identity.json'), 'utf8');
-    return (JSON.parse(text) as { nodeName?: string }).nodeName;
-  } catch {
-    return undefined;
-  }
 }
 
 /** What could not be removed; empty when all is gone. */
@@ -90,3 +80,5 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   if (failures.length === 0) failures.push(...(await applyAll(command, PROGRAM_REMOVAL)).map(({ message }) => message));
   return failures;
 }
+
+export { nodeOf };

@@ -26,7 +26,7 @@ const PODS = '/api/v1/namespaces/default/pods';
 describe('a cloud controller manager', function () {
   this.timeout(3 * PATIENCE_MS);
   let folder: string;
-  let [home, cloud] = [] as unknown as [LocalAgent, LocalAgent];
+  let [home, cloud, scaled] = [] as unknown as [LocalAgent, LocalAgent, LocalAgent];
   let api: Api;
   const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
     (await eventually(what, PATIENCE_MS, probe)).value;
@@ -52,7 +52,7 @@ describe('a cloud controller manager', function () {
 
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'skein-cloud-'));
-    [home, cloud] = (await localAgents(2, folder)) as [LocalAgent, LocalAgent];
+    [home, cloud, scaled] = (await localAgents(3, folder)) as [LocalAgent, LocalAgent, LocalAgent];
     await home.start(MAIN);
     await home.ready(1);
     await cloud.start(MAIN, '--join', await home.skein(MAIN, 'token', 'create'), ...CLOUD);
@@ -65,7 +65,7 @@ describe('a cloud controller manager', function () {
     });
   });
   after(async () => {
-    await Promise.all([home.kill(), cloud.kill()]);
+    await Promise.all([home.kill(), cloud.kill(), scaled.kill()]);
     await rm(folder, { recursive: true, force: true });
   });
 
@@ -125,6 +125,23 @@ describe('a cloud controller manager', function () {
     await create('b-ours', 18_081, { loadBalancerClass: 'skein.dev/load-balancer' });
     await until('ours has an address', async () => (await api.get(`${SERVICES}/b-ours`)).status.loadBalancer.ingress);
     assert.deepEqual((await api.get(`${SERVICES}/a-theirs`)).status.loadBalancer, {});
+  });
+
+  it('initializes and deletes workers that join with one token, and the majority stays as it is', async () => {
+    const token = await home.skein(MAIN, 'token', 'create', '--worker');
+    for (const instance of ['cloud://8', 'cloud://9']) {
+      await scaled.start(MAIN, '--join', token, ...CLOUD);
+      await until('the worker is uninitialized', async () => (await taintsOf(scaled)) === `${UNINITIALIZED},spot`);
+      const spec = { providerID: instance, taints: null };
+      await provide('patch', 'node', scaled.name, '--type=merge', '-p', JSON.stringify({ spec }));
+      const [name, nodeSelector] = [`on-${instance.at(-1)}`, { 'skein.dev/kubelet': 'worker' }];
+      await api.call('POST', PODS, { metadata: { name }, spec: { nodeSelector, containers: [{ name: 'web', image: 'web' }] } });
+      await until('a pod runs on it', async () => (await api.get(`${PODS}/${name}`)).status.phase === 'Running');
+      assert.equal((await home.status()).registered.length, 2);
+      await scaled.kill();
+      await provide('delete', 'node', scaled.name);
+      await rm(scaled.dataDir, { recursive: true });
+    }
   });
 
   it('is handed a node that gets the setting later', async () => {

@@ -11,6 +11,7 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { systemCommand } from '../../host/command.js';
 import { SystemdNotifier } from '../../host/systemd-notifier.js';
+import { takeRole } from '../../agent/role.js';
 
 /** What stands for the value in help texts, where the type does not say it. */
 const PLACEHOLDERS: Readonly<Record<string, string>> = {
@@ -104,22 +105,27 @@ async function runUntilStopped(
   file: string | undefined,
   context: CliContext,
 ): Promise<void> {
-  const config = readConfig(flags, file, context);
+  const given = readConfig(flags, file, context);
   // Before the agent is loaded: that takes longest when the machine is busy.
-  if (runsPods(config)) raisePriority(config.niceness);
+  if (runsPods(given)) raisePriority(given.niceness);
   hideToken(flags['join']);
-  if (config.witness) {
+  const { isWorker, config } = await takeRole(given, (text) => void context.stderr.write(`warning: ${text}\n`)).catch(
+    (error: unknown) => Promise.reject(oneLine(error)),
+  );
+  if (config.witness || isWorker) {
     restartFrugal();
     saveMemory();
   }
   keepAllocatorToItself();
   // A full agent does this in its own thread.
-  if (config.witness) keepCompiledCode(config.dataDir);
+  if (config.witness || isWorker) keepCompiledCode(config.dataDir);
   const systemd = new SystemdNotifier({ clock: systemClock, command: systemCommand }, context.env['NOTIFY_SOCKET']);
   systemd.progress();
   const runAgent = config.witness
     ? (await import('../../agent/witness/witness.js')).runWitness
-    : (await import('../../agent/watchdog.js')).runWatchedAgent;
+    : isWorker
+      ? (await import('../../agent/worker/worker.js')).runWorker
+      : (await import('../../agent/watchdog.js')).runWatchedAgent;
   systemd.progress();
   const stop = new AbortController();
   const onSignal = (name: NodeJS.Signals) => {
@@ -135,17 +141,21 @@ async function runUntilStopped(
       onProgress: () => systemd.progress(),
       onReady: () => {
         systemd.ready();
-        if (config.join !== undefined) void forgetToken(config.join, flags, file, context);
+        if (given.join !== undefined) void forgetToken(given.join, flags, file, context);
       },
     });
   } catch (error) {
-    // The agent says anticipated faults in one line; SKEIN_DEBUG shows where it came from.
-    const text = error instanceof Error ? error.message : String(error);
-    throw new CliError(text.split('\n')[0] ?? text, 1, { cause: error });
+    throw oneLine(error);
   } finally {
     process.off('SIGINT', onSignal);
     process.off('SIGTERM', onSignal);
   }
+}
+
+/** The agent says anticipated faults in one line; SKEIN_DEBUG shows where it came from. */
+function oneLine(error: unknown): CliError {
+  const text = error instanceof Error ? error.message : String(error);
+  return new CliError(text.split('\n')[0] ?? text, 1, { cause: error });
 }
 
 async function forgetToken(

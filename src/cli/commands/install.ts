@@ -19,6 +19,7 @@ import { readSettings } from '../settings-file.js';
 import { addSettings } from './agent.js';
 import { examine, report } from './check.js';
 import { onEnterpriseLinux } from '../../installation/packages.js';
+import { isWorker } from '../../agent/role.js';
 
 interface Flags extends Record<string, unknown> {
   readonly withDocker?: boolean;
@@ -79,6 +80,10 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
   if (place.witness)
     return void context.stdout.write(
       'This machine is a witness of the cluster. It starts with each boot; `skein status` on any other shows it.\n',
+    );
+  if (isWorker(place.dataDir))
+    return void context.stdout.write(
+      'This machine is a worker of the cluster. The agent starts at every boot; `skein status` on a peer shows it.\n',
     );
   const skein = commandForSudo({
     path: context.env['PATH'] ?? '',

@@ -1,4 +1,4 @@
-/** `skein peer list|remove`: which machines the cluster counts for its majority. */
+/** `skein peer list|remove|promote|demote`: which machines the cluster counts for its majority. */
 import type { Command } from 'commander';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -8,6 +8,7 @@ import { rangeText } from '../../base/version-range.js';
 import { columns } from '../printers/columns.js';
 import { connectToStaying } from '../staying-peer.js';
 import type { ClusterStatus } from './status.js';
+import { demote, promote } from '../role-change.js';
 
 const PATH = '/skein/v1/peers';
 
@@ -18,11 +19,25 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(
     command
       .command('remove')
-      .description('Remove a peer permanently: it no longer counts for the majority, and its identity is revoked'),
+      .description(
+        'Remove a peer or worker permanently: it no longer counts for the majority, and its identity is revoked',
+      ),
   )
     .argument('<name>', 'Name of its node, or its peer id')
     .option('--force', 'Remove it without a majority; only if it is not running in another partition')
     .action((name: string, flags: ConnectionFlags & { force?: boolean }) => remove(name, flags, context));
+  addConnectionOptions(
+    command.command('promote').description("Make a worker a full peer, with a vote and the cluster's keys"),
+  )
+    .argument('<name>', 'Name of its node')
+    .action((name: string, flags: ConnectionFlags) => promote(name, flags, context));
+  addConnectionOptions(
+    command
+      .command('demote')
+      .description("Make a full peer a worker: it loses its vote and deletes the cluster's keys"),
+  )
+    .argument('<name>', 'Name of its node')
+    .action((name: string, flags: ConnectionFlags) => demote(name, flags, context));
 }
 
 async function list(flags: ConnectionFlags, context: CliContext): Promise<void> {
@@ -47,7 +62,8 @@ async function remove(name: string, flags: ConnectionFlags & { force?: boolean }
   const client = await connectToStaying(name, status, flags, context);
   const path = `${PATH}/${encodeURIComponent(name)}${flags.force ? '?force=true' : ''}`;
   try {
-    const answer = await client.connection.json<{ registered: number }>({ method: 'DELETE', path });
+    const answer = await client.connection.json<{ registered: number; worker?: string }>({ method: 'DELETE', path });
+    if (answer.worker !== undefined) return void context.stdout.write(`worker "${name}" removed\n`);
     context.stdout.write(`peer "${name}" removed; ${answer.registered} registered\n`);
   } catch (error) {
     if (isNotFound(error)) throw new CliError(`no peer "${name}" is registered`, 1, { cause: error });

@@ -28,6 +28,9 @@ export interface ClusterStatus {
     readonly newest?: number;
     readonly witness?: boolean;
   }[];
+  readonly majority?: { readonly held: boolean };
+  /** Absent from releases that do not know workers. */
+  readonly workers?: readonly WorkerStatus[];
   /** Added here from `GET /skein/v1/network`. */
   readonly network?: NetworkReport;
   /** The format in which the cluster writes. */
@@ -42,6 +45,13 @@ interface ClusterView {
   readonly members: readonly string[];
   readonly voters: readonly string[];
   readonly roles: Readonly<Record<string, { readonly holder: string | null; readonly epoch: number }>>;
+}
+
+interface WorkerStatus {
+  readonly name: string;
+  readonly ready: boolean;
+  readonly address?: string;
+  readonly version?: string;
 }
 
 interface PeerStatus {
@@ -63,7 +73,9 @@ type Flags = ConnectionFlags & { readonly output?: 'json' };
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
-    .description('Show peers, role holders, the paths between nodes, the revision and warnings, as one peer sees them.')
+    .description(
+      'Show peers, workers, role holders, the paths between nodes, the revision and warnings, as one peer sees them.',
+    )
     .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (flags: Flags) => {
       const { client } = await connect(flags, context);
@@ -82,6 +94,7 @@ export function statusText(status: ClusterStatus): string {
   const names = new Map(status.peers.map(({ id, name }) => [id, name]));
   const nameOf = (id: string | null | undefined) => (id ? (names.get(id) ?? id) : '<none>');
   const blocks = [columns(summaryRows(status, nameOf)), columns(peerRows(status, nameOf))];
+  if (status.workers?.length) blocks.push(workersText(status.workers));
   if (status.view) blocks.push(columns(roleRows(status.view, nameOf)));
   const paths = status.network && networkTable(status.network, status.self.name);
   if (paths) blocks.push(paths);
@@ -140,6 +153,26 @@ function peerRows({ self, peers, view }: ClusterStatus, nameOf: NameOf): string[
       id,
     ]);
   return [['PEER', 'LIVENESS', 'SINCE', 'API', 'IN COMPONENT', 'VERSION', 'FORMATS', 'ID'], ...rows];
+}
+
+/** Of more workers, only those that are not ready are listed. */
+const MAX_WORKER_ROWS = 20;
+
+function workersText(workers: readonly WorkerStatus[]): string {
+  const shown = workers.filter(({ ready }) => workers.length <= MAX_WORKER_ROWS || !ready);
+  const rows = shown
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+    .map(({ name, ready, address, version }) => [
+      name,
+      ready ? 'yes' : 'no',
+      address ?? '<unknown>',
+      version || '<unknown>',
+    ]);
+  const hidden = workers.length - shown.length;
+  const table = rows.length > 0 ? columns([['WORKER', 'READY', 'ADDRESS', 'VERSION'], ...rows]) : '';
+  return (
+    table + (hidden > 0 ? `${hidden} of ${workers.length} workers are ready: \`skein get nodes\` lists all\n` : '')
+  );
 }
 
 function roleRows(view: ClusterView, nameOf: NameOf): string[][] {

@@ -15,12 +15,18 @@ interface Created {
   readonly token: string;
   readonly id: string;
   readonly witness?: boolean;
+  readonly worker?: boolean;
   readonly address?: string;
   readonly dial?: string;
 }
 
 interface Listed {
-  readonly items: readonly { readonly id: string; readonly expires: string; readonly witness?: boolean }[];
+  readonly items: readonly {
+    readonly id: string;
+    readonly expires: string;
+    readonly witness?: boolean;
+    readonly worker?: boolean;
+  }[];
 }
 
 type CreateFlags = ConnectionFlags & {
@@ -28,6 +34,7 @@ type CreateFlags = ConnectionFlags & {
   readonly dial?: string;
   readonly ttl: string;
   readonly witness?: boolean;
+  readonly worker?: boolean;
   readonly kubelet?: boolean;
 };
 
@@ -35,6 +42,12 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command.command('create').description('Print a new token for `skein agent --join`'))
     .option('--ttl <duration>', 'Lifetime of the token, such as 30m or 24h', '24h')
     .option('--witness', 'Create a token that admits only a witness, not a full peer')
+    .addOption(
+      new Option(
+        '--worker',
+        "Create a token that admits any number of workers: nodes without a vote or the cluster's keys",
+      ).conflicts(['witness', 'kubelet', 'dial']),
+    )
     .addOption(
       new Option(
         '--address <host[:port]>',
@@ -76,19 +89,20 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
   const body = JSON.stringify({
     ttlSeconds: Math.round(ttlMs / 1000),
     witness: flags.witness,
+    worker: flags.worker,
     address: flags.address,
     dial: flags.dial,
   });
-  const { token, id, witness, address, dial } = await client.connection.json<Created>({
+  const { token, id, witness, worker, address, dial } = await client.connection.json<Created>({
     method: 'POST',
     path: PATH,
     body,
   });
   const isAddressed = address === flags.address && dial === flags.dial;
-  if ((flags.witness && !witness) || !isAddressed) {
+  if ((flags.witness && !witness) || (flags.worker && !worker) || !isAddressed) {
     // An earlier release ignores these fields and creates an ordinary token for a full peer.
     await client.connection.request({ method: 'DELETE', path: `${PATH}/${encodeURIComponent(id)}` });
-    const what = isAddressed ? 'witness tokens' : 'tokens with --address or --dial';
+    const what = isAddressed ? `${flags.worker ? 'worker' : 'witness'} tokens` : 'tokens with --address or --dial';
     throw new CliError(`this peer cannot create ${what}: upgrade it first`, 1);
   }
   context.stdout.write(`${token}\n`);
@@ -98,7 +112,11 @@ async function list(flags: ConnectionFlags, context: CliContext): Promise<void> 
   const { client } = await connect(flags, context);
   const { items: forAgents } = await client.connection.json<Listed>({ path: PATH });
   const items = [
-    ...forAgents.map(({ id, expires, witness }) => ({ id, expires, admits: witness ? 'witness' : 'any' })),
+    ...forAgents.map(({ id, expires, witness, worker }) => ({
+      id,
+      expires,
+      admits: worker ? 'worker' : witness ? 'witness' : 'any',
+    })),
     ...(await listKubeletTokens(client)).map((token) => ({ ...token, admits: 'kubelet' })),
   ];
   if (items.length === 0) {

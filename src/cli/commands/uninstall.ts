@@ -101,6 +101,7 @@ function placeOf({ dataDir, dockerHost }: RemovalFlags, { env }: CliContext) {
 async function leave(node: string, dataDir: string, context: CliContext): Promise<void> {
   const say = progress(context);
   try {
+    if (await (await import('../../agent/worker/leave.js')).leaveAsWorker(context.clock, dataDir)) return;
     const own = await connect({ dataDir }, context);
     const status = await own.client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
     if ((status.registered ?? []).length < 2) return;

@@ -1,4 +1,4 @@
-/** `skein upgrade`: another build on all peers, one after the other; stops at the first that does not take it. */
+/** `skein upgrade`: another build on all peers, one after the other, and then on the workers; stops at the first that does not take it. */
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -12,13 +12,14 @@ import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
-import { connectToPeer } from '../peer-client.js';
+import { connectToPeer, connectToWorker } from '../peer-client.js';
 import { progress } from '../service.js';
 
 const PATH = '/skein/v1/upgrade';
 /** How long a peer may take until it is whole again with the new build. */
 const PEER_LIMIT_MS = 10 * 60_000;
 const POLL_MS = 1_000;
+const WORKERS_AT_ONCE = 10;
 
 interface Peer {
   readonly id: string;
@@ -34,6 +35,7 @@ interface Status {
   readonly view: { readonly members: readonly string[] } | null;
   readonly peers: readonly Peer[];
   readonly registered?: readonly { readonly id: string; readonly name: string }[];
+  readonly workers?: readonly { readonly name: string; readonly ready: boolean }[];
 }
 interface Archive {
   readonly file: string;
@@ -43,7 +45,7 @@ interface Archive {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
-      'Upgrade all peers, one at a time; pods keep running. A peer that does not become ready rolls back, and the upgrade ' +
+      'Upgrade all peers, one at a time, and then the workers; pods keep running. A machine that does not become ready rolls back, and the upgrade ' +
         'stops there. Run it again to resume.',
     )
     .argument(
@@ -89,6 +91,32 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   }
   const witnesses = status.peers.flatMap(({ name, witness }) => (witness ? [name] : []));
   say(`all peers run the new build${witnesses.length > 0 ? `; install it on ${witnesses.join(', ')} by hand` : ''}`);
+  const { workers = [] } = status;
+  for (const batch of batchesOf(workers.filter(({ ready }) => ready))) {
+    const results = await Promise.allSettled(
+      batch.map(async ({ name }) => {
+        const worker = await connectToWorker(name, flags, context);
+        try {
+          await checkPeer(name, worker, 'the remaining workers were not upgraded');
+          await upgradePeer({ name, client: worker }, archives, sources, context);
+        } finally {
+          worker.close();
+        }
+      }),
+    );
+    const failure = results.find((result) => result.status === 'rejected');
+    if (failure) throw failure.reason;
+  }
+  const skipped = workers.flatMap(({ name, ready }) => (ready ? [] : [name]));
+  if (skipped.length > 0) say(`not ready, and not upgraded: ${skipped.join(', ')}; run this again when they are back`);
+  else if (workers.length > 0) say('all workers run the new build');
+}
+
+/** The first goes alone, so that a build that fails on workers reaches only one. Pure. */
+export function batchesOf<T>(workers: readonly T[]): T[][] {
+  const batches = workers.length > 0 ? [workers.slice(0, 1)] : [];
+  for (let at = 1; at < workers.length; at += WORKERS_AT_ONCE) batches.push(workers.slice(at, at + WORKERS_AT_ONCE));
+  return batches;
 }
 
 /** The one that orders the writes comes last: its office changes hands once. Witnesses take no orders. Pure. */
@@ -102,22 +130,22 @@ function missingOf({ peers, registered = [] }: Status): string[] {
   return registered.filter(({ id }) => !alive.has(id)).map(({ name }) => name);
 }
 
-async function checkPeer(name: string, client: HttpClient): Promise<void> {
+async function checkPeer(name: string, client: HttpClient, outcome = 'nothing was changed'): Promise<void> {
   const state = await client.connection.json<UpgradeState>({ path: PATH }).catch((cause: unknown) => {
     if (isNotFound(cause)) return undefined;
     throw cause;
   });
   if (state?.build !== undefined) return;
   throw new CliError(
-    `the agent on ${name} is not a service made by \`skein install\`: run the new build's \`skein install\` there once; nothing was changed`,
+    `the agent on ${name} is not a service made by \`skein install\`: run the new build's \`skein install\` there once; ${outcome}`,
   );
 }
 
 interface Target {
   readonly name: string;
   readonly client: HttpClient;
-  /** Peers that it must see when it is whole. */
-  readonly size: number;
+  /** Peers that it must see when it is whole; absent for a worker, whose build stays on trial until it has reached a peer. */
+  readonly size?: number;
 }
 
 async function upgradePeer(
@@ -141,7 +169,8 @@ async function upgradePeer(
       refusal = error;
       continue;
     }
-    sources.set(archive.hash, name);
+    // No machine takes a build from a worker.
+    if (target.size !== undefined) sources.set(archive.hash, name);
     if (build === was) return say(`${name}: runs ${build} already`);
     await untilWhole(target, build, context);
     return say(`${name}: runs ${build}`);
@@ -175,10 +204,11 @@ async function untilWhole({ name, client, size }: Target, build: string, { clock
     const state = await ask<UpgradeState>(client, PATH);
     if (state?.failed !== undefined) {
       throw new CliError(
-        `${name} rolled back to ${state.build}: ${state.failed}. The remaining peers were not upgraded`,
+        `${name} rolled back to ${state.build}: ${state.failed}. The remaining ${size === undefined ? 'workers' : 'peers'} were not upgraded`,
       );
     }
     if (state?.build === build && !state.onTrial) {
+      if (size === undefined) return;
       const status = await ask<Status>(client, '/skein/v1/status');
       if (status?.view?.members.length === size) return;
     }

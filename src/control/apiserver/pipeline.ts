@@ -22,7 +22,7 @@ import { Authenticator } from '../../security/authn/authenticator.js';
 import { Oidc } from '../../security/authn/oidc/oidc.js';
 import { Sessions } from '../../security/authn/sessions.js';
 import { NO_OPINION, type Authorizer } from '../../security/authz/authorizer.js';
-import { createClusterAuthorization } from '../../security/authz/cluster-authorizer.js';
+import { createClusterAuthorization, type ClusterAuthorization } from '../../security/authz/cluster-authorizer.js';
 import { FrontProxy } from '../../security/ca/front-proxy.js';
 import { createServiceAccounts, type ServiceAccounts } from '../../security/serviceaccounts/service-accounts.js';
 import { ResourceObserver, type ObservedResource } from '../../store/resource-observer.js';
@@ -116,6 +116,7 @@ export interface ApiPipeline {
   readonly oidc: Oidc;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
+  readonly workerScopes: ClusterAuthorization['workerScopes'];
   readonly aggregation: Aggregation;
   /** By whom aggregated servers know this one. */
   readonly frontProxy: FrontProxy;
@@ -150,7 +151,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     [serviceAccounts.authenticator, sessions, bootstrapTokenAuthenticator({ clock, ...lookups }), oidc],
     isRevoked,
   );
-  const { authorizer, followed } = createClusterAuthorization(store);
+  const { authorizer, followed, workerScopes } = createClusterAuthorization(store);
   writes.useAuthorizer(authorizer);
   const webhooks = createWebhooks({
     clock,
@@ -194,6 +195,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     oidc,
     authenticator,
     authorizer,
+    workerScopes,
     aggregation,
     frontProxy,
     server: {

@@ -40,7 +40,10 @@ export async function announce(
 const MAX_BODY_BYTES = 4096;
 
 /** The other side: answers once the pod is in this node's packet filter. */
-export function announcementHandler(ready: (pod: PodName, addresses: readonly string[]) => Promise<void>) {
+export function announcementHandler(
+  ready: (pod: PodName, addresses: readonly string[]) => Promise<void>,
+  isBelieved: (request: IncomingMessage, announcement: AddressAnnouncement) => boolean = () => true,
+) {
   return (request: IncomingMessage, response: ServerResponse): boolean => {
     if (request.url !== ANNOUNCEMENT_PATH || request.method !== 'POST') return false;
     const answer = (status: number, text = '') => void response.writeHead(status).end(text);
@@ -48,6 +51,7 @@ export function announcementHandler(ready: (pod: PodName, addresses: readonly st
       .then((text) => {
         const announcement = decode(text);
         if (!announcement) return answer(400, 'not an announcement of a pod');
+        if (!isBelieved(request, announcement)) return answer(403, 'not a pod and addresses of the calling node');
         return ready(announcement.pod, announcement.addresses).then(() => answer(204));
       })
       .catch((error: unknown) => answer(503, errorText(error)));

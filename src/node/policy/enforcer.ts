@@ -181,6 +181,11 @@ export class PolicyEnforcer implements Service {
     }
   }
 
+  /** Undefined for a pod that is not known here. */
+  nodeOf({ uid }: PodName): string | undefined {
+    return this.directory.get(uid)?.node;
+  }
+
   /** Other nodes whose policies let this pod through to or from pods of theirs. To be asked once it is {@link ready}. */
   affected({ uid }: PodName): ReadonlySet<string> {
     const pod = this.directory.get(uid);

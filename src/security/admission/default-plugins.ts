@@ -33,6 +33,7 @@ import {
 import { taintNodesByCondition } from './taint-nodes.js';
 import { cloudNodes } from './cloud-nodes.js';
 import { upstreamKubelets } from './upstream-kubelets.js';
+import { workerRestriction } from './worker-restriction.js';
 
 export interface AdmissionOptions {
   readonly services: ServiceAllocationOptions;
@@ -63,6 +64,7 @@ export function createDefaultAdmission(
     serviceAccountAdmission(deps),
     serviceAccountWarnings,
     nodeRestriction,
+    workerRestriction,
     taintNodesByCondition,
     cloudNodes,
     upstreamKubelets,

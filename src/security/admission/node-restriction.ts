@@ -12,6 +12,7 @@ import type { ResourceSlice } from '../../api/types/resource-v1.js';
 import { nodeNameOf } from '../authz/node/node-identity.js';
 import { podReferences } from '../authz/node/references.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin, Requester } from './admission.js';
+import { isLeftToWorkerRestriction } from './worker-restriction.js';
 
 const MIRROR = 'kubernetes.io/config.mirror';
 const LEASE_NAMESPACE = 'kube-node-lease';
@@ -200,7 +201,7 @@ export const nodeRestriction: AdmissionPlugin = {
   handles: ({ user, resource }) => RESOURCES.has(resource) && nodeNameOf(user) !== undefined,
   admit(attributes, lookups) {
     const node = nodeOf(attributes.user, (why) => forbidden(attributes, attributes.name, why));
-    if (node !== undefined) check(attributes, node, lookups);
+    if (node !== undefined && !isLeftToWorkerRestriction(attributes)) check(attributes, node, lookups);
   },
 };
 

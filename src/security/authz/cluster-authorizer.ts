@@ -1,5 +1,5 @@
 /**
- * Who may do what in a cluster: administrators, then nodes, then roles. Each peer decides by itself from its own replica.
+ * Who may do what in a cluster: administrators, then workers and other nodes, then roles. Each peer decides by itself from its own replica.
  * Another authorizer (a webhook's answers, say) is one more entry of the chain.
  */
 import {
@@ -15,11 +15,16 @@ import { NodeAuthorizer } from './node/node-authorizer.js';
 import { NodePods } from './node/node-pods.js';
 import { GrantIndex } from './rbac/grant-index.js';
 import { RbacAuthorizer } from './rbac/rbac-authorizer.js';
+import { Assignments } from './worker/assignments.js';
+import type { ScopeSources } from './worker/scope.js';
+import { WorkerAuthorizer } from './worker/worker-authorizer.js';
 
 export interface ClusterAuthorization {
   readonly authorizer: Authorizer;
   /** What decisions depend on, to be followed before the first one. */
   readonly followed: readonly FollowedObjects[];
+  /** What says which objects are a worker's. */
+  readonly workerScopes: ScopeSources;
 }
 
 /** `more` are asked last. */
@@ -29,6 +34,8 @@ export function createClusterAuthorization(
 ): ClusterAuthorization {
   const grants = new GrantIndex();
   const pods = new NodePods(lookup);
+  const assignments = new Assignments();
+  const workerScopes = { lookup, pods, assignments };
   // A load balancer must be able to tell that a peer lives before the first sequencer has written the roles that say so, and
   // while a machine that joins has not got them yet. From then on the roles alone decide.
   const beforePolicy: Authorizer = {
@@ -37,11 +44,13 @@ export function createClusterAuthorization(
   return {
     authorizer: authorizerChain([
       groupAuthorizer([MASTERS_GROUP]),
+      new WorkerAuthorizer(workerScopes),
       new NodeAuthorizer(pods),
       new RbacAuthorizer(grants),
       beforePolicy,
       ...more,
     ]),
-    followed: [...grants.followed, pods.followed],
+    followed: [...grants.followed, pods.followed, ...assignments.followed],
+    workerScopes,
   };
 }

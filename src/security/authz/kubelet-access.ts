@@ -1,14 +1,16 @@
 /**
  * Authorization on this machine's kubelet port. Peers and administrators may do everything: an API server reaches other kubelets with
  * its peer certificate. Everybody else, holders of other `system:nodes` certificates included, needs the right to the subresource of
- * this Node that the kubelet server names for the request, as upstream.
+ * this Node that the kubelet server names for the request, as upstream. A worker may use a few paths of skein's own.
  */
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import { ApiError } from '../../api/errors.js';
 import { type Authenticator, bearerTokenOf, subjectOf } from '../authn/authenticator.js';
 import { ANONYMOUS_USER, MASTERS_GROUP, NODES_GROUP, type UserInfo } from '../authn/user.js';
-import type { Authorizer } from './authorizer.js';
+import type { AuthorizationAttributes, AuthorizationDecision } from './authorizer.js';
+import { workerOf } from '../../api/workers/nodes.js';
+import { transferOf } from './worker/kubelet-paths.js';
 
 const VERBS: Readonly<Record<string, string>> = {
   POST: 'create',
@@ -24,11 +26,17 @@ const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 export type KubeletVerdict = boolean | string;
 
 export interface KubeletAccess {
-  readonly authenticator: Authenticator;
-  readonly authorizer: Authorizer;
+  readonly authenticator: Pick<Authenticator, 'authenticate'>;
+  /** A worker has to ask a peer. */
+  readonly authorizer: {
+    authorize(attributes: AuthorizationAttributes): AuthorizationDecision | Promise<AuthorizationDecision>;
+  };
 }
 
-async function userOf(request: IncomingMessage, authenticator: Authenticator): Promise<UserInfo | undefined> {
+async function userOf(
+  request: IncomingMessage,
+  authenticator: KubeletAccess['authenticator'],
+): Promise<UserInfo | undefined> {
   const socket = request.socket as TLSSocket;
   const certificate = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;
   const bearerToken = bearerTokenOf(request.headers.authorization);
@@ -44,8 +52,8 @@ async function userOf(request: IncomingMessage, authenticator: Authenticator): P
 }
 
 /**
- * Only a peer's certificate is for both a server and a client: no signer of CertificateSigningRequests issues that combination, and
- * the TLS layer has verified the client usage.
+ * Only a peer's certificate is for both a server and a client: no signer of CertificateSigningRequests issues that combination, a
+ * worker has one of each, and the TLS layer has verified the client usage.
  */
 function hasPeerCertificate(request: IncomingMessage, user: UserInfo): boolean {
   const socket = request.socket as TLSSocket;
@@ -58,12 +66,26 @@ export function kubeletAuthorization({ authenticator, authorizer }: KubeletAcces
   return async (request: IncomingMessage, subresource: string): Promise<KubeletVerdict> => {
     const user = await userOf(request, authenticator);
     if (!user || user.name === ANONYMOUS_USER) return false;
+    const isAllowed = async (about: Omit<AuthorizationAttributes, 'user' | 'version' | 'namespace'>) =>
+      (await authorizer.authorize({ user, version: 'v1', namespace: '', ...about })).decision === 'allow';
+    if (workerOf(user)) {
+      const transfer = request.headers.upgrade === undefined ? transferOf(request.method, request.url) : undefined;
+      if (transfer && (await isAllowed({ ...transfer, subresource: '' }))) return true;
+      return `Forbidden (user=${user.name}): a worker may only transfer its own volumes and the images of its pods\n`;
+    }
     if (user.groups.includes(MASTERS_GROUP) || hasPeerCertificate(request, user)) return true;
     const verb = VERBS[request.method ?? ''] ?? 'get';
-    const about = { group: '', version: 'v1', resource: 'nodes', namespace: '', name: nodeName };
     const any = WITHIN_PROXY.has(subresource) ? [subresource, 'proxy'] : [subresource];
-    if (any.some((one) => authorizer.authorize({ user, verb, ...about, subresource: one }).decision === 'allow'))
-      return true;
+    for (const one of any) {
+      if (await isAllowed({ verb, group: '', resource: 'nodes', name: nodeName, subresource: one })) return true;
+    }
     return `Forbidden (user=${user.name}, verb=${verb}, resource=nodes, subresource(s)=[${any.join(' ')}])\n`;
   };
+}
+
+/** The user of the connection's client certificate. */
+export function certificateUser(request: IncomingMessage): UserInfo | undefined {
+  const socket = request.socket as TLSSocket;
+  const subject = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;
+  return subject && { name: subject.commonName, groups: subject.organizations };
 }

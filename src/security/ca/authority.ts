@@ -4,7 +4,7 @@
  */
 import 'reflect-metadata';
 import { isIP } from 'node:net';
-import { X509Certificate as NodeCertificate, type webcrypto } from 'node:crypto';
+import { X509Certificate as NodeCertificate, webcrypto } from 'node:crypto';
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
@@ -30,6 +30,7 @@ import {
   certificateHash,
   importKey,
   importPublicKey,
+  KEY_ALGORITHM,
   keyMatches,
   newKeyPair,
   SIGNING_ALGORITHM,
@@ -165,6 +166,22 @@ export class ClusterCa {
       new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth]),
     ]);
     return { certPem, keyPem };
+  }
+
+  /**
+   * A worker's two certificates, for its key (SubjectPublicKeyInfo). Neither is for both a server and a client, as a peer's is, and the
+   * serving one has no host name or address: it is verified by its subject, and cannot stand in for the API. Throws for a key that is
+   * not P-256.
+   */
+  async issueWorker(
+    publicKey: Uint8Array,
+    { name, groups }: { readonly name: string; readonly groups: readonly string[] },
+    lifeMs: number,
+  ): Promise<{ readonly client: string; readonly serving: string }> {
+    const key = await webcrypto.subtle.importKey('spki', new Uint8Array(publicKey), KEY_ALGORITHM, true, ['verify']);
+    const sign = (usage: ExtendedKeyUsage) =>
+      this.sign(key, name, groups, lifeMs, [new ExtendedKeyUsageExtension([usage])]);
+    return { client: await sign(ExtendedKeyUsage.clientAuth), serving: await sign(ExtendedKeyUsage.serverAuth) };
   }
 
   /**

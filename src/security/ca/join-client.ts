@@ -49,7 +49,7 @@ const HEAD_START_MS = 500;
  */
 export async function join(clock: Clock, tokenText: string, joiner: Joiner, listen?: ListenAt): Promise<JoinResult> {
   const { csrPem, keyPem } = await newServingRequest(joiner.nodeName);
-  const { answer, address, token, ca } = await ask(clock, tokenText, JOIN_PATH, { ...joiner, csrPem }, listen);
+  const { answer, address, token, ca } = await ask(clock, tokenText, JOIN_PATH, peerFields(joiner, csrPem), listen);
   const reply = parseJoinReply(answer.status, answer.body);
   const isSound = certificateHash(reply.caCertPem) === token.caHash && isSignedBy(reply.certPem, ca);
   if (!isSound || !keyMatches(reply.certPem, keyPem))
@@ -65,7 +65,7 @@ export async function joinAsWitness(
   joiner: Joiner,
   listen?: ListenAt,
 ): Promise<WitnessReply & Reached> {
-  const { answer, address, token } = await ask(clock, tokenText, WITNESS_PATH, { ...joiner, csrPem: '' }, listen);
+  const { answer, address, token } = await ask(clock, tokenText, WITNESS_PATH, peerFields(joiner, ''), listen);
   const reply = parseWitnessReply(answer.status, answer.body);
   if (certificateHash(reply.caCertPem) !== token.caHash)
     throw new JoinError('failed', `the certificate that ${address} sent is not that of the cluster`);
@@ -91,23 +91,30 @@ interface Asked {
 
 type Post = (route: JoinRoute, ca: string) => Promise<Asked>;
 
+const peerFields = ({ formats, ...joiner }: Joiner, csrPem: string) => ({
+  ...joiner,
+  csrPem,
+  knowsWorkers: true,
+  formats: [formats.oldest, formats.newest],
+});
+
 /**
- * Any peer will do, under whatever address the token knows it. But the CA also signs the serving certificates of upstream kubelets,
- * which must not get the token: only a peer's certificate has the API's name.
+ * Any peer will do, under whatever address the token knows it. But the CA also signs the serving certificates of workers and other
+ * kubelets, who must not get the token: only a peer's has the API's name.
  */
 const isAnyPeer = (_host: string, certificate: PeerCertificate) => checkServerIdentity('kubernetes', certificate);
 
-async function ask(
+/** Posts the token with these fields to a path of the first peer that proves to be of the cluster. */
+export async function ask(
   clock: Clock,
   tokenText: string,
   path: string,
-  request: Joiner & { readonly csrPem: string },
+  request: object,
   listen: ListenAt | undefined,
 ): Promise<Asked & { readonly token: JoinToken }> {
   // Whether it has expired is for the cluster to say, whose clock set the time; if nobody answers, that may be why.
   const token = parseToken(tokenText, 0);
-  const formats = [request.formats.oldest, request.formats.newest];
-  const body = JSON.stringify({ ...request, tokenId: token.id, tokenSecret: token.secret, formats });
+  const body = JSON.stringify({ ...request, tokenId: token.id, tokenSecret: token.secret });
   const post: Post = async (route, ca) => {
     const answer = await exchange(clock, route, path, body, { ca, checkServerIdentity: isAnyPeer });
     return { address: route.address, ca, answer };

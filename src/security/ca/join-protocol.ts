@@ -31,6 +31,8 @@ export interface JoinRequest {
   readonly formats?: VersionRange;
   /** The minor version of Kubernetes that its build has; absent from builds that do not say it. */
   readonly kubernetes?: number;
+  /** Earlier builds would take a worker's certificate for a peer's. */
+  readonly knowsWorkers?: true;
 }
 
 /** What a full peer knows of its cluster besides its own identity. */
@@ -95,6 +97,7 @@ export function parseJoinRequest(body: Uint8Array, witness = false): JoinRequest
   return {
     ...(formats ? { formats } : {}),
     ...(typeof fields?.['kubernetes'] === 'number' ? { kubernetes: fields['kubernetes'] } : {}),
+    ...(fields?.['knowsWorkers'] === true ? { knowsWorkers: true as const } : {}),
     tokenId: text('tokenId'),
     tokenSecret: text('tokenSecret'),
     nodeName,
@@ -122,14 +125,14 @@ export function parseWitnessReply(status: number, body: Uint8Array): WitnessRepl
   throw refusalIn(status, fields);
 }
 
-function refusalIn(status: number, fields: Record<string, unknown> | undefined): JoinError {
+export function refusalIn(status: number, fields: Record<string, unknown> | undefined): JoinError {
   const { code, message } = fields ?? {};
   return typeof code === 'string' && CODES.includes(code) && typeof message === 'string'
     ? new JoinError(code as JoinErrorCode, message)
     : new JoinError('failed', `the peer answered the join with HTTP status ${status}`);
 }
 
-function parseObject(body: Uint8Array): Record<string, unknown> | undefined {
+export function parseObject(body: Uint8Array): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(Buffer.from(body).toString());
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;

@@ -39,6 +39,8 @@ export interface JoinServerDeps {
   readonly holdersOf: (
     nodeName: string,
   ) => readonly { readonly peerId: string; readonly alive: boolean; readonly witness?: boolean }[];
+  readonly hasWorkers?: () => boolean;
+  readonly isWorker?: (nodeName: string) => boolean;
   /** Why a build that knows these formats cannot work with the cluster; undefined when it can. */
   readonly unfit: (formats: VersionRange) => string | undefined;
   /** The same for a full peer whose build has that minor version of Kubernetes, or says none. */
@@ -74,17 +76,29 @@ export async function handleJoin(deps: JoinServerDeps, body: Uint8Array, witness
     });
     return { status: 200, body: JSON.stringify(reply) };
   } catch (error) {
-    const code = error instanceof JoinError ? error.code : 'failed';
-    const message = error instanceof JoinError ? error.message : 'the join failed at the peer; see its log';
-    deps.log.warn('refused a join', { code, error: errorText(error) });
-    return { status: STATUS[code] ?? 500, body: JSON.stringify({ code, message }) };
+    return refuseJoin(deps.log, error);
   }
+}
+
+/** Only a {@link JoinError} is told to the machine. */
+export function refuseJoin(log: Logger, error: unknown): JoinAnswer {
+  const code = error instanceof JoinError ? error.code : 'failed';
+  const message = error instanceof JoinError ? error.message : 'the join failed at the peer; see its log';
+  log.warn('refused a join', { code, error: errorText(error) });
+  return { status: STATUS[code] ?? 500, body: JSON.stringify({ code, message }) };
 }
 
 /** Throws why the machine may not join. */
 async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: boolean): Promise<void> {
   const token = await deps.tokens.get(request.tokenId);
   checkToken(token, request.tokenSecret, deps.clock.nowMs());
+  if (token?.worker) throw new JoinError('unknown-token', 'this token admits only workers');
+  if ((token?.node ?? request.nodeName) !== request.nodeName)
+    throw new JoinError('unknown-token', `this token admits only the node "${token?.node}"`);
+  if (token?.node === undefined && deps.isWorker?.(request.nodeName)) {
+    const advice = `choose another with --name, or run \`skein peer promote ${request.nodeName}\``;
+    throw new JoinError('name-in-use', `the node name "${request.nodeName}" belongs to a worker: ${advice}`);
+  }
   const holders = deps.holdersOf(request.nodeName);
   if (token?.witness && !asWitness)
     throw new JoinError(
@@ -97,6 +111,8 @@ async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: bool
   }
   const taken = holders.find(({ peerId, alive }) => alive && peerId !== request.peerId);
   if (taken) throw new JoinError('name-in-use', `the node name "${request.nodeName}" is in use by another live peer`);
+  if (!asWitness && !request.knowsWorkers && deps.hasWorkers?.())
+    throw new JoinError('bad-request', 'the cluster has workers, which this build does not know: upgrade it');
   const unfit =
     deps.unfit(request.formats ?? FIRST_FORMATS) ?? (asWitness ? undefined : deps.outdated?.(request.kubernetes));
   if (unfit !== undefined) throw new JoinError('bad-request', unfit);

@@ -39,6 +39,8 @@ export interface JoinToken {
   readonly expiresMs: number;
   /** A peer connects to the joining machine, which cannot reach any. */
   readonly dials?: true;
+  /** Whoever joins with it becomes a worker. */
+  readonly worker?: true;
 }
 
 /** What the cluster remembers of a token. */
@@ -49,6 +51,10 @@ export interface TokenRecord {
   readonly expiresMs: number;
   /** It admits a witness and no full peer. */
   readonly witness?: true;
+  /** It admits workers and nothing else. */
+  readonly worker?: true;
+  /** It admits only this node, which changes its role and keeps its Node. */
+  readonly node?: string;
 }
 
 /** Where the cluster keeps its tokens: Secrets in `kube-system`. Deleting one revokes the token. */
@@ -69,24 +75,37 @@ export async function createToken(
     readonly ttlMs: number;
     readonly witness?: boolean;
     readonly dials?: boolean;
+    readonly worker?: boolean;
+    readonly node?: string;
   },
 ): Promise<string> {
   const id = Array.from({ length: 6 }, () => ID_ALPHABET[deps.random.int(ID_ALPHABET.length)]).join('');
   const secret = Buffer.from(deps.random.bytes(32)).toString('base64url');
   const expiresMs = deps.clock.nowMs() + request.ttlMs;
+  const role = request.worker ? { worker: true as const } : {};
   await deps.store.put({
     id,
     secretHash: hashSecret(secret),
     expiresMs,
     ...(request.witness ? { witness: true } : {}),
+    ...role,
+    ...(request.node === undefined ? {} : { node: request.node }),
   });
   const { addresses, caHash, dials } = request;
-  return formatToken({ addresses, caHash, id, secret, expiresMs, ...(dials ? { dials } : {}) });
+  return formatToken({ addresses, caHash, id, secret, expiresMs, ...(dials ? { dials } : {}), ...role });
 }
 
 export function formatToken(token: JoinToken): string {
-  const { addresses, caHash, id, secret, expiresMs, dials } = token;
-  const json = JSON.stringify({ a: addresses, h: caHash, i: id, s: secret, e: Math.floor(expiresMs / 1000), d: dials });
+  const { addresses, caHash, id, secret, expiresMs, dials, worker } = token;
+  const json = JSON.stringify({
+    a: addresses,
+    h: caHash,
+    i: id,
+    s: secret,
+    e: Math.floor(expiresMs / 1000),
+    d: dials,
+    w: worker,
+  });
   return PREFIX + Buffer.from(json).toString('base64url');
 }
 
@@ -104,7 +123,7 @@ export function parseToken(text: string, nowMs: number): JoinToken {
   } catch {
     throw malformed('it is damaged or was not copied completely');
   }
-  const { a, h, i, s, e, d } = fields;
+  const { a, h, i, s, e, d, w } = fields;
   const addresses = Array.isArray(a) ? a.filter((address) => typeof address === 'string') : [];
   if (addresses.length === 0 || typeof h !== 'string' || typeof i !== 'string' || typeof s !== 'string')
     throw malformed('a part of it is missing');
@@ -116,6 +135,7 @@ export function parseToken(text: string, nowMs: number): JoinToken {
     secret: s,
     expiresMs: e * 1000,
     ...(d === true ? { dials: true as const } : {}),
+    ...(w === true ? { worker: true as const } : {}),
   };
   if (nowMs > token.expiresMs) throw expired(token.expiresMs);
   return token;
@@ -155,6 +175,8 @@ export interface BootstrapTokenSecret {
 const PEER_USAGE = 'usage-bootstrap-authentication';
 /** In place of the other, so that earlier releases do not take such a token at all. */
 const WITNESS_USAGE = 'usage-skein-witness';
+const WORKER_USAGE = 'usage-skein-worker';
+const NODE_FIELD = 'skein-node';
 
 export function tokenSecretName(id: string): string {
   return `bootstrap-token-${id}`;
@@ -165,8 +187,9 @@ export function tokenToSecret(record: TokenRecord): BootstrapTokenSecret {
     'token-id': record.id,
     'token-secret': record.secretHash,
     expiration: rfc3339(record.expiresMs),
-    [record.witness ? WITNESS_USAGE : PEER_USAGE]: 'true',
-    description: `Lets a ${record.witness ? 'witness' : 'machine'} join the cluster. The secret is kept as a hash.`,
+    [record.worker ? WORKER_USAGE : record.witness ? WITNESS_USAGE : PEER_USAGE]: 'true',
+    ...(record.node === undefined ? {} : { [NODE_FIELD]: record.node }),
+    description: `Lets a ${record.worker ? 'worker' : record.witness ? 'witness' : 'machine'} join the cluster. The secret is kept as a hash.`,
   };
   return {
     apiVersion: 'v1',
@@ -189,7 +212,15 @@ export function tokenFromSecret(secret: {
   const expiresMs = Date.parse(field('expiration'));
   const secretHash = field('token-secret');
   const witness = field(WITNESS_USAGE) === 'true';
-  if ((!witness && field(PEER_USAGE) !== 'true') || !secretHash.startsWith('sha256:')) return undefined;
+  const [worker, node] = [field(WORKER_USAGE) === 'true', field(NODE_FIELD)];
+  if ((!witness && !worker && field(PEER_USAGE) !== 'true') || !secretHash.startsWith('sha256:')) return undefined;
   if (Number.isNaN(expiresMs)) return undefined;
-  return { id: field('token-id'), secretHash, expiresMs, ...(witness ? { witness } : {}) };
+  return {
+    id: field('token-id'),
+    secretHash,
+    expiresMs,
+    ...(witness ? { witness } : {}),
+    ...(worker ? { worker } : {}),
+    ...(node ? { node } : {}),
+  };
 }

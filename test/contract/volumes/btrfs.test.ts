@@ -151,6 +151,27 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.ok(ROWS.equals(await readFile(await rowsOf(await powerFails(one), 'restored'))));
   });
 
+  it('take whole and incremental copies from a worker, with links and device files, and no copy under another name', async () => {
+    const [one, two] = [await machine(), await machine()];
+    await one.pool.create('data', 20 * MIB);
+    const rows = await rowsOf(one.pool, 'data');
+    await writeFile(rows, ROWS);
+    execFileSync('ln', ['-s', '/nowhere', `${rows}.link`]);
+    execFileSync('mknod', [`${rows}.device`, 'c', '1', '3']);
+    const [here, there] = [await snapshotsOf(one.pool), await snapshotsOf(two.pool)];
+    const second = { term: 1, count: 2 };
+    await here.take('data', FIRST);
+    await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal), undefined, false);
+    execFileSync('cp', ['--reflink=always', rows, `${rows}.clone`]);
+    await here.take('data', second);
+    await there.receive('data', second, await here.send('data', second, FIRST, signal), undefined, false);
+    assert.ok(ROWS.equals(await readFile(join(await there.pathOf('data', second), 'rows.clone'))));
+    const renamed = await here.send('data', FIRST, undefined, signal);
+    await assert.rejects(there.receive('other', FIRST, renamed, undefined, false));
+    renamed.destroy();
+    assert.deepEqual(await there.list('other'), []);
+  });
+
   it('have copies that are whole after a power failure as soon as they are received', async () => {
     const [one, two] = [await machine(), await machine()];
     await one.pool.create('data', 20 * MIB);

@@ -37,6 +37,10 @@ export class LocalAgent {
     return this.child !== undefined && this.child.exitCode === null && this.child.signalCode === null;
   }
 
+  get pid(): number {
+    return this.child?.pid ?? 0;
+  }
+
   get kubeconfig(): string {
     return join(this.dataDir, 'admin.kubeconfig');
   }

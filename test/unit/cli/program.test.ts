@@ -31,7 +31,7 @@ Commands:
   ui              Open the dashboard, signed in
   login           Sign in with an OIDC identity provider
   token           Create, list and revoke join tokens
-  peer            List and remove registered peers
+  peer            List, remove, promote and demote peers
   kubeconfig      Print the kubeconfig of the administrator
   status          Show peers, roles and the state of the cluster
   image           Make container images available to every node

@@ -92,3 +92,34 @@ describe('where a silent machine is probed', () => {
     assert.deepEqual(await probed({ behindNat: true }), ['10.244.2.1:10250']);
   });
 });
+
+describe('the machine of a node that lives by its Lease', () => {
+  it('is probed only once a renewal is overdue', async () => {
+    const clock = new ManualClock();
+    const node = {
+      metadata: { name: 'w1', labels: { 'skein.dev/kubelet': 'worker' } },
+      status: {
+        addresses: [{ type: 'InternalIP', address: '192.0.2.1' }],
+        daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } },
+      },
+    };
+    const lease = { metadata: { resourceVersion: '0' } };
+    const self = { id: 'self', name: 'self', liveness: 'alive', attributes: {} };
+    const membership = { self, members: () => [self], onChange: () => () => undefined, setAttributes: () => undefined };
+    let probes = 0;
+    const watch = createMachineWatch(
+      { clock, log: silentLogger },
+      { membership: membership as unknown as MembershipView, tcpProbe: () => Promise.resolve(++probes < 0) },
+      { list: () => [node], get: () => lease },
+    );
+    await watch.start();
+    for (let renewal = 1; renewal <= 5; renewal++) {
+      lease.metadata.resourceVersion = String(renewal);
+      await clock.advance(10_000);
+    }
+    assert.equal(probes, 0);
+    await clock.advance(20_000);
+    await watch.stop();
+    assert.ok(probes > 0);
+  });
+});

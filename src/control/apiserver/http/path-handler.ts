@@ -1,7 +1,5 @@
 /** Requests that are not about resources: discovery, OpenAPI, version, health, metrics. */
 import { methodNotAllowed, PageNotFound } from '../../../api/errors.js';
-import { NEWEST_MINOR, OLDEST_MINOR } from '../../../api/features/gates.js';
-import { gitVersionOf } from '../../../api/features/version.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import {
   JWKS_PATH,
@@ -17,25 +15,9 @@ import { HealthSlis, type HealthCheck } from './health-slis.js';
 import { plainFormat } from './negotiation.js';
 import { sendBytes, sendJson, sendObject, sendText } from './response.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
+import { VERSION, versionOf } from '../../../api/features/build-version.js';
 
-const versionOf = (minor: number) => ({
-  major: '1',
-  minor: String(minor),
-  emulationMajor: '1',
-  emulationMinor: String(minor),
-  minCompatibilityMajor: '1',
-  minCompatibilityMinor: String(OLDEST_MINOR),
-  gitVersion: gitVersionOf(minor),
-  gitCommit: '',
-  gitTreeState: 'clean',
-  buildDate: '1970-01-01T00:00:00Z',
-  goVersion: '',
-  compiler: 'node',
-  platform: `${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}`,
-});
-
-/** Of this build. `/version` has that of the release which the cluster serves. */
-export const VERSION = Object.freeze(versionOf(NEWEST_MINOR));
+export { VERSION };
 
 export interface PathHandlerDeps {
   readonly registry: KindRegistry;

@@ -11,6 +11,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 import { isPeerNode, servingProblem } from './node-claims.js';
 import { CERTIFICATE_REQUESTS, conditionOf, isIssued, withCondition, type Request } from './requests.js';
+import { isWorkerNode } from '../../../api/workers/nodes.js';
 
 export interface CertificateRequester {
   readonly name: string;
@@ -68,6 +69,7 @@ export function certificateApproverController(deps: SharedDeps, options: Certifi
     const node = commonName.slice(NODE_USER.length);
     const present = nodes.get('', node);
     if (isPeerNode(present)) return { problem: `the node ${node} is a peer, which has its own certificate` };
+    if (isWorkerNode(present)) return { problem: `the node ${node} is a worker, which has its own certificate` };
     // The certificate would open the Secrets of that node's pods.
     if (!self && present && isReady(present)) return { problem: `the node ${node} is ready, so its name is in use` };
     return { approval: `Auto approving ${self ? 'self ' : ''}kubelet client certificate after SubjectAccessReview.` };

@@ -168,7 +168,7 @@ export function gatewayStatusController(deps: SharedDeps, options: GatewayOption
     const ready = nodes
       .list()
       .map(stateOf)
-      .filter(({ usable }) => usable)
+      .filter(({ usable, withoutIngresses }) => usable && !withoutIngresses)
       .map(({ address }) => address);
     for (const gateway of new Set(listeners.map((one) => one.gateway))) {
       const served = listeners.filter((one) => one.gateway === gateway);

@@ -65,7 +65,7 @@ export function ingressStatusController(deps: SharedDeps): Controller {
     const ready = nodes
       .list()
       .map(stateOf)
-      .filter(({ usable }) => usable);
+      .filter(({ usable, withoutIngresses }) => usable && !withoutIngresses);
     // Nobody ready: most likely it is us who cannot see them.
     if (ready.length === 0) return;
     const wanted = [...new Set(ready.map(({ address }) => address))].toSorted().map((ip) => ({ ip }));

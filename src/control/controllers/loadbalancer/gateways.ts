@@ -8,7 +8,7 @@ import { keyOf } from '../../../api/object.js';
 import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
 import type { Gateway } from '../../../api/types/gateway-v1.js';
 import type { HttpObjects } from './http-ports.js';
-import type { AddressPlan } from './plan.js';
+import { GATEWAY_SUFFIX, type AddressPlan } from './plan.js';
 import { familyOf, poolOf, type Pool } from './pools.js';
 
 export function ownGateways({ gateways, gatewayClasses }: Pick<HttpObjects, 'gateways' | 'gatewayClasses'>): Gateway[] {
@@ -32,7 +32,7 @@ export function standIns(
     const before = placeOf(places, gateway) ?? ((status?.addresses ?? []).length > 0 ? ON_NODES : undefined);
     if (asked === undefined ? before === ON_NODES : !poolOf(pools, asked)) continue;
     found.set(gateway, {
-      metadata: { ...metadata, name: `${metadata.name} (Gateway)` },
+      metadata: { ...metadata, name: `${metadata.name}${GATEWAY_SUFFIX}` },
       spec: {
         type: 'LoadBalancer',
         ports: spec.listeners.map(({ port }) => ({ port })),

@@ -4,6 +4,7 @@ import { linkNetworksOf, linkOf, zoneOf } from '../../../api/node-links.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
+import { servesIngresses } from '../../../api/workers/nodes.js';
 import { isUpstreamKubelet } from '../../../api/node-kinds.js';
 
 export interface NodeState {
@@ -13,6 +14,8 @@ export interface NodeState {
   readonly addresses: readonly string[];
   /** Ready, not excluded from load balancers, and run by an agent: only agents announce addresses and serve Ingresses. */
   readonly usable: boolean;
+  /** A worker that was not told to serve Ingresses and Gateways. */
+  readonly withoutIngresses?: true;
   readonly zone?: string;
   /** Only in a cluster that spans several links. `created` is the Node's time of creation. */
   readonly link?: { readonly name: string; readonly networks: readonly IpNetwork[]; readonly created: string };
@@ -33,6 +36,7 @@ export function stateOf(node: Node): NodeState {
     address,
     addresses,
     usable: ready && address !== '' && !excluded,
+    ...(servesIngresses(node) ? {} : { withoutIngresses: true }),
     ...(zone === undefined ? {} : { zone }),
     ...(link === undefined
       ? {}

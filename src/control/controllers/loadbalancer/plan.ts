@@ -24,6 +24,9 @@ import type { NodeState } from './nodes.js';
 /** The class of Services that ask for this controller by name; others with a class are not ours. */
 export const CLASS = 'skein.dev/load-balancer';
 
+/** Ends the name of a Service that stands for a Gateway. */
+export const GATEWAY_SUFFIX = ' (Gateway)';
+
 export interface Situation {
   /** All of type LoadBalancer that are ours. */
   readonly services: readonly Service[];
@@ -234,7 +237,10 @@ function chooseHolders(
     // Of a shared address a node with endpoints of one will do: the policy Cluster brings the rest there.
     const ready = keys.map((key) => endpoints.get(`${key} ${familyOf(ip)}`) ?? endpoints.get(key));
     const serves = ({ usable, name }: NodeState) => usable && ready.some((names) => names?.has(name));
-    const onLink = nodesOnLink(ip, poolOf(pools, ip), nodes).filter(({ usable }) => usable);
+    const onLink = nodesOnLink(ip, poolOf(pools, ip), nodes).filter(
+      ({ usable, withoutIngresses }) =>
+        usable && !(withoutIngresses && keys.some((key) => key.endsWith(GATEWAY_SUFFIX))),
+    );
     const forwards = !onLink.some(serves) && nodes.some(serves) && !keys.some((key) => local.has(key));
     const able = forwards ? onLink : onLink.filter(serves);
     const before = holders.get(ip);

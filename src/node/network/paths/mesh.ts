@@ -10,6 +10,7 @@ export interface MeshMember {
   readonly id: string;
   readonly name: string;
   readonly witness: boolean;
+  readonly worker?: boolean;
   readonly liveness: 'alive' | 'suspect' | 'dead';
   /** Authenticated: only the member itself sets them. */
   readonly attributes: Readonly<Record<string, unknown>>;

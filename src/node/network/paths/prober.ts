@@ -137,7 +137,7 @@ export class Prober {
   private relays(): string[] {
     const rank = ({ pair }: Remote) => (pair.current === 'wireguard' ? 0 : 1);
     return [...this.deps.remotes.values()]
-      .filter((remote) => remote.pair.works(relayLegOf(remote)))
+      .filter((remote) => !remote.isWorker && remote.pair.works(relayLegOf(remote)))
       .toSorted((a, b) => rank(a) - rank(b))
       .map(({ peer }) => peer.name);
   }

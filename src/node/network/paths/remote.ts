@@ -12,6 +12,8 @@ export interface Remote {
   peer: Peer;
   /** Its agent's id in the mesh. */
   id: string | undefined;
+  /** It must not relay for others: a relay sees their packets. */
+  isWorker: boolean;
   says: Counterpart;
   /** Its agent is connected and probes, so silence is the network's fault. */
   isRunning: boolean;
@@ -38,6 +40,7 @@ export function newRemote(peer: Peer, pair: Pair): Remote {
     peer,
     pair,
     id: undefined,
+    isWorker: false,
     says: undefined,
     isRunning: false,
     observedHosts: [],

@@ -110,6 +110,7 @@ export class Remotes {
     const heard = member ? counterpartOf(member) : peer.isForeign === true ? 'released' : undefined;
     remote.peer = peer;
     remote.id = member?.id ?? remote.id;
+    remote.isWorker = member?.worker === true;
     remote.says = remote.id !== undefined && this.deps.mesh.isRemoved(remote.id) ? 'removed' : (heard ?? remote.says);
     remote.isRunning = typeof heard === 'object' && member?.liveness !== 'dead';
     remote.observedHosts = (member?.observedHosts ?? [])

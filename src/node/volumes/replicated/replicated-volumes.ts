@@ -27,6 +27,7 @@ import { fetchFrom, ONLY, Refused, sendTo, type NodeRequest, type Receiver } fro
 import { volumeUsers } from './volume-users.js';
 import { WriteLeases } from './write-leases.js';
 import { poolWriters } from './writers.js';
+import { takesVolumeCopies, workerIdOf } from '../../../api/workers/nodes.js';
 
 export interface ReplicatedVolumesDeps {
   readonly client: Client;
@@ -125,6 +126,7 @@ export class ReplicatedVolumes implements Receiver {
         leases: this.leases,
         snapshots: () => this.snapshots(),
         allowsCopy: (volume, { metadata }) => {
+          if (!takesVolumeCopies({ metadata })) return false;
           const storageClass = classes.get('', classOfVolume(volume));
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
         },
@@ -149,7 +151,7 @@ export class ReplicatedVolumes implements Receiver {
     return (await this.deps.pool.hasBtrfs()) ? (await this.snapshots()).list(volume) : [];
   }
 
-  async receive(...[volume, number, content]: Parameters<Receiver['receive']>): Promise<void> {
+  async receive(...[volume, number, content, isTrusted]: Parameters<Receiver['receive']>): Promise<void> {
     // Until then no volume seems to be this machine's.
     await this.informer.synced;
     const lease = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
@@ -167,7 +169,7 @@ export class ReplicatedVolumes implements Receiver {
       const present = this.deps.volumes.get('', volume);
       return present ? present.metadata.deletionTimestamp === undefined : !isVolume;
     };
-    await snapshots.receive(volume, number, content, isWanted);
+    await snapshots.receive(volume, number, content, isWanted, isTrusted);
     // It was this machine's once, and others have written since.
     await this.leases.unlessMine(volume, () => this.discard(volume));
     await snapshots.prune(volume);
@@ -292,7 +294,9 @@ export class ReplicatedVolumes implements Receiver {
       if (home === this.node) continue;
       try {
         const content = await fetchFrom(this.deps.request, home, path);
-        return await (await this.snapshots()).receive(name, ONLY, content);
+        const sender = this.deps.nodes.get('', home);
+        const isTrusted = workerIdOf(sender) === undefined;
+        return await (await this.snapshots()).receive(name, ONLY, content, undefined, isTrusted);
       } catch (error) {
         failure = error;
       }

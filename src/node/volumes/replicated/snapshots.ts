@@ -14,6 +14,7 @@ import { feed } from '../feed.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { checkedStream, confinedReceive } from './untrusted-stream.js';
 
 const TIMEOUT_MS = 60_000;
 const DONE = '.done';
@@ -124,12 +125,13 @@ export class Snapshots {
     return child.stdout;
   }
 
-  /** Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there. */
+  /** Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there. What a worker sends is not trusted. */
   async receive(
     volume: string,
     number: SnapshotNumber,
     content: Readable,
     isWanted: () => boolean = () => true,
+    isTrusted = true,
   ): Promise<void> {
     checkVolumeName(volume);
     const path = join(this.received, `${volume}@${numberText(number)}`);
@@ -142,7 +144,7 @@ export class Snapshots {
     this.receiving.add(name);
     try {
       if (await exists(path)) await this.delete(path);
-      await this.receiveInto(content);
+      await this.receiveInto(content, isTrusted ? undefined : name);
       // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
       await writeBack(this.command, path);
       if (!isWanted()) throw new Error(`${name} is no longer needed`);
@@ -155,14 +157,26 @@ export class Snapshots {
     }
   }
 
-  private async receiveInto(content: Readable): Promise<void> {
+  /** With `confinedTo`, the stream may create that snapshot and touch nothing else. */
+  private async receiveInto(content: Readable, confinedTo: string | undefined): Promise<void> {
     const checked = await this.whileThereIsRoom();
-    const child = spawn('btrfs', ['receive', '-q', '-e', this.received], { stdio: ['pipe', 'ignore', 'pipe'] });
+    const mountPoint = join(this.root, 'confined');
+    if (confinedTo !== undefined) await mkdir(mountPoint, { recursive: true, mode: 0o700 });
+    const [program, ...args] =
+      confinedTo === undefined
+        ? ['btrfs', 'receive', '-q', '-e', this.received]
+        : confinedReceive(this.received, mountPoint);
+    const safe = confinedTo === undefined ? checked : checkedStream(confinedTo);
+    const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
     let said = '';
     child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
     const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
     try {
-      await Promise.all([feed(content, checked, ended), feed(checked, child.stdin, ended)]);
+      await Promise.all([
+        feed(content, checked, ended),
+        ...(safe === checked ? [] : [feed(checked, safe, ended)]),
+        feed(safe, child.stdin, ended),
+      ]);
     } catch (error) {
       child.kill('SIGKILL');
       await ended.catch(() => undefined);

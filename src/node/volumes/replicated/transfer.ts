@@ -21,7 +21,7 @@ const MAX_ANSWER_BYTES = 64 * 1024;
 export interface Receiver {
   list(volume: string): Promise<readonly SnapshotNumber[]>;
   /** Throws {@link Refused} when nothing may come. */
-  receive(volume: string, number: SnapshotNumber, content: Readable): Promise<void>;
+  receive(volume: string, number: SnapshotNumber, content: Readable, isTrusted?: boolean): Promise<void>;
   /** Throws when there is none here. */
   read(volume: string, number: SnapshotNumber): Promise<Readable>;
   /** Throws {@link Refused} when this machine does not have the volume itself. */
@@ -38,12 +38,12 @@ export class Refused extends Error {
 const NO_ROOM = 507;
 export const isNoRoom = (error: unknown): boolean => error instanceof PoolError && error.code === 'ERR_POOL_FULL';
 
-/** Answers requests for {@link PATH}; false leaves others alone. Only for callers that were found to be peers. */
+/** Answers requests for {@link PATH}; false leaves others alone. Only for callers that were authorized. */
 export const transferHandler =
-  (receiver: Receiver, log: Logger) =>
+  (receiver: Receiver, log: Logger, isTrusted: (request: IncomingMessage) => boolean = () => true) =>
   (request: IncomingMessage, response: ServerResponse): boolean => {
     if (!request.url?.startsWith(PATH)) return false;
-    answer(receiver, request, response).catch((error: unknown) => {
+    answer(receiver, request, response, isTrusted(request)).catch((error: unknown) => {
       log.warn('volume transfer failed', { url: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();
       else
@@ -54,7 +54,12 @@ export const transferHandler =
     return true;
   };
 
-async function answer(receiver: Receiver, request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function answer(
+  receiver: Receiver,
+  request: IncomingMessage,
+  response: ServerResponse,
+  isTrusted: boolean,
+): Promise<void> {
   const [volume = '', text, other] = (request.url ?? '').slice(PATH.length).split('/');
   const number = parseNumber(text);
   if (request.method === 'GET' && text === undefined) {
@@ -63,7 +68,7 @@ async function answer(receiver: Receiver, request: IncomingMessage, response: Se
     const content = await (number ? receiver.read(volume, number) : receiver.clone(volume, other ?? ''));
     await pipeline(content, response);
   } else if (request.method === 'PUT' && number) {
-    await receiver.receive(volume, number, request);
+    await receiver.receive(volume, number, request, isTrusted);
     response.writeHead(204).end();
   } else response.writeHead(400).end();
 }

@@ -30,6 +30,10 @@ export class NodePods {
 
   constructor(private readonly lookup: ObjectLookup) {}
 
+  podsOn(node: string): Iterable<KubeObject> {
+    return this.byNode.get(node)?.values() ?? [];
+  }
+
   hasPod(node: string, namespace: string, name: string): boolean {
     return this.byNode.get(node)?.has(`${namespace}/${name}`) === true;
   }

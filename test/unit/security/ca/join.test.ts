@@ -77,6 +77,7 @@ function rejectsWith(code: JoinErrorCode, text: RegExp) {
 describe('joining a cluster', () => {
   let founder: NodeIdentity;
   let server: Server;
+  let serverDeps: JoinServerDeps;
   let address: string;
   const tokens = memoryTokens();
   let level = 1;
@@ -88,7 +89,7 @@ describe('joining a cluster', () => {
 
   before(async () => {
     founder = await foundCluster(deps, founderKeys, { ...network, addresses: ['127.0.0.1'] });
-    const serverDeps: JoinServerDeps = {
+    serverDeps = {
       clock: systemClock,
       log: silentLogger,
       ca: await ClusterCa.load(deps, founder.caCertPem, founder.caKeyPem),
@@ -280,6 +281,16 @@ describe('joining a cluster', () => {
     } finally {
       level = 1;
     }
+  });
+
+  it('refuses a worker token, and a build that does not know workers while there are any', async () => {
+    const request = { addresses: [address], caHash: certificateHash(founder.caCertPem), ttlMs: 60_000, worker: true };
+    const forWorkers = await createToken({ ...deps, store: tokens }, request);
+    await assert.rejects(join(systemClock, forWorkers, joiner), rejectsWith('unknown-token', /only workers/));
+    const { id: tokenId, secret: tokenSecret } = parseToken(await token(), 0);
+    const earlier = Buffer.from(JSON.stringify({ ...joiner, formats: [1, 1], tokenId, tokenSecret, csrPem: 'any' }));
+    const { status, body } = await handleJoin({ ...serverDeps, hasWorkers: () => true }, earlier);
+    assert.deepEqual([status, /the cluster has workers/.test(body)], [400, true]);
   });
 
   it('names the peer in its certificate', async () => {

@@ -1,0 +1,98 @@
+/**
+ * Receiving a send stream from a worker. `btrfs receive` runs as root and does what the stream says, so by itself it would let the
+ * sender write to any file of this machine. Two things confine it to the one new snapshot: every path in the stream is checked, and the
+ * file system is mounted so that symbolic links and device files, which a volume may hold, lead nowhere.
+ *
+ * The format is that of btrfs-progs' `btrfs-send-stream(7)`, version 1.
+ */
+import { Transform } from 'node:stream';
+
+const MAGIC = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
+/** Length, command and checksum. */
+const HEAD_BYTES = 10;
+const MAX_COMMAND_BYTES = 64 * 1024;
+const [SUBVOL, SNAPSHOT, SYMLINK, END, LAST_COMMAND] = [1, 2, 8, 21, 22];
+const [PATH, PATH_TO, PATH_LINK, CLONE_PATH] = [15, 16, 17, 22];
+
+/** The root of the snapshot is the empty path. */
+const isInside = (path: string) =>
+  path === '' ||
+  (!path.includes('\0') && path.split('/').every((part) => part !== '' && part !== '.' && part !== '..'));
+
+function* attributesOf(body: Buffer): Generator<readonly [type: number, value: Buffer]> {
+  for (let at = 0; at < body.length;) {
+    const end = at + 4 > body.length ? Infinity : at + 4 + body.readUInt16LE(at + 2);
+    if (end > body.length) throw new Error('an attribute is cut off');
+    yield [body.readUInt16LE(at), body.subarray(at + 4, end)];
+    at = end;
+  }
+}
+
+function checkCommand(command: number, body: Buffer, isFirst: boolean, name: string): void {
+  const isSubvolume = command === SUBVOL || command === SNAPSHOT;
+  if (isSubvolume !== isFirst) throw new Error('it does not hold exactly one snapshot');
+  if (command > LAST_COMMAND) throw new Error(`it has the unknown command ${command}`);
+  for (const [type, value] of attributesOf(body)) {
+    // A symbolic link may point anywhere: it is never followed.
+    const isPath =
+      type === PATH || type === PATH_TO || type === CLONE_PATH || (type === PATH_LINK && command !== SYMLINK);
+    if (!isPath) continue;
+    const path = value.toString('latin1');
+    if (isSubvolume ? path !== name : !isInside(path)) throw new Error(`it names a path outside of ${name}`);
+  }
+}
+
+/** Passes on whole commands, each after it was checked. `name` is the snapshot that the stream must create. */
+export function checkedStream(name: string): Transform {
+  let rest: Buffer = Buffer.alloc(0);
+  let state: 'magic' | 'first' | 'commands' | 'ended' = 'magic';
+  /** The length of the part at the beginning of `data`; 0 if that is not complete. */
+  function check(data: Buffer): number {
+    if (state === 'ended' && data.length > 0) throw new Error('it goes on after its end');
+    if (data.length < (state === 'magic' ? MAGIC.length : HEAD_BYTES)) return 0;
+    if (state === 'magic') {
+      if (!MAGIC.equals(data.subarray(0, MAGIC.length))) throw new Error('it is no send stream of version 1');
+      state = 'first';
+      return MAGIC.length;
+    }
+    const [length, command] = [HEAD_BYTES + data.readUInt32LE(0), data.readUInt16LE(4)];
+    if (length > MAX_COMMAND_BYTES) throw new Error('a command is too long');
+    if (data.length < length) return 0;
+    checkCommand(command, data.subarray(HEAD_BYTES, length), state === 'first', name);
+    state = command === END ? 'ended' : 'commands';
+    return length;
+  }
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      const data = Buffer.concat([rest, chunk]);
+      let at = 0;
+      try {
+        for (let length = check(data); length > 0; length = check(data.subarray(at))) at += length;
+      } catch (cause) {
+        return done(new Error(`the copy is refused: ${(cause as Error).message}`, { cause }));
+      }
+      rest = data.subarray(at);
+      done(null, data.subarray(0, at));
+    },
+    flush: (done) => done(state === 'ended' ? null : new Error('the copy ended early')),
+  });
+}
+
+/** `$1` is where snapshots are received, `$2` an empty directory. btrfs finds a parent snapshot by the mount's root, so that is what is bound. */
+const CONFINED_RECEIVE = `set -e
+into=$(realpath "$1"); top=$(findmnt -n -f -o TARGET -T "$into")
+mount --bind "$top" "$2"; mount -o remount,bind,nodev,nosymfollow "$2"
+findmnt -n -o OPTIONS -M "$2" | grep -q nosymfollow || { echo 'a copy from a worker needs Linux 5.10 and util-linux 2.38' >&2; exit 1; }
+exec btrfs receive -q -e "$2/\${into#"$top"}"`;
+
+/** The command line of `btrfs receive` in a mount namespace of its own. */
+export const confinedReceive = (directory: string, mountPoint: string): [string, ...string[]] => [
+  'unshare',
+  '--mount',
+  'sh',
+  '-c',
+  CONFINED_RECEIVE,
+  'sh',
+  directory,
+  mountPoint,
+];
