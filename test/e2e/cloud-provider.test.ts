@@ -135,7 +135,10 @@ describe('a cloud controller manager', function () {
       const spec = { providerID: instance, taints: null };
       await provide('patch', 'node', scaled.name, '--type=merge', '-p', JSON.stringify({ spec }));
       const [name, nodeSelector] = [`on-${instance.at(-1)}`, { 'skein.dev/kubelet': 'worker' }];
-      await api.call('POST', PODS, { metadata: { name }, spec: { nodeSelector, containers: [{ name: 'web', image: 'web' }] } });
+      await api.call('POST', PODS, {
+        metadata: { name },
+        spec: { nodeSelector, containers: [{ name: 'web', image: 'web' }] },
+      });
       await until('a pod runs on it', async () => (await api.get(`${PODS}/${name}`)).status.phase === 'Running');
       assert.equal((await home.status()).registered.length, 2);
       await scaled.kill();

@@ -22,7 +22,8 @@ describe('a worker beside three peers', function () {
   const until = (what: string, probe: () => Promise<unknown>, limitMs = WAIT_MS) =>
     eventually(what, limitMs, async () => Boolean(await probe()), 250);
   /** Every request goes to the worker's API port, whose address the client verifies. */
-  const call = async (method: string, path: string, body?: unknown) => (await cluster.api(WORKER)).call(method, path, body);
+  const call = async (method: string, path: string, body?: unknown) =>
+    (await cluster.api(WORKER)).call(method, path, body);
   const kubectl = (...args: string[]) => cluster.kubectlMust(WORKER, args);
   const inPod = (pod: string, script: string) => kubectl('exec', pod, '--', 'sh', '-c', script);
   const page = async (host: number, url: string) =>
@@ -40,21 +41,33 @@ describe('a worker beside three peers', function () {
       nodeSelector: { 'kubernetes.io/hostname': `h${host}` },
       volumes: [{ name: 'data', persistentVolumeClaim: { claimName } }],
       containers: [
-        { name: 'c', image: 'busybox:skein', command: ['sleep', '600'], volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+        {
+          name: 'c',
+          image: 'busybox:skein',
+          command: ['sleep', '600'],
+          volumeMounts: [{ name: 'data', mountPath: '/data' }],
+        },
       ],
     };
     return sites.run(webPod(name, 0, { spec }), WAIT_MS);
   }
   async function copiesOf(claimName: string): Promise<string[]> {
     const { spec } = await call('GET', `${CLAIMS}/${claimName}`);
-    return (await call('GET', `${VOLUMES}/${spec.volumeName}`)).metadata.annotations['volumes.skein.dev/copies'].split(',');
+    return (await call('GET', `${VOLUMES}/${spec.volumeName}`)).metadata.annotations['volumes.skein.dev/copies'].split(
+      ',',
+    );
   }
 
   before('the peers and the worker are ready', async () => {
     await cluster.agent(1).start();
     await cluster.ready(1);
-    const [forPeers, forWorkers] = [await cluster.agent(1).createToken(), await cluster.agent(1).createToken('--worker')];
-    await Promise.all([2, 3, WORKER].map((host) => cluster.agent(host).start('--join', host === WORKER ? forWorkers : forPeers)));
+    const [forPeers, forWorkers] = [
+      await cluster.agent(1).createToken(),
+      await cluster.agent(1).createToken('--worker'),
+    ];
+    await Promise.all(
+      [2, 3, WORKER].map((host) => cluster.agent(host).start('--join', host === WORKER ? forWorkers : forPeers)),
+    );
     for (const host of [2, 3, WORKER]) await cluster.ready(host);
     await sites.deploy([1, WORKER]);
     await sites.allReach();
@@ -79,7 +92,10 @@ describe('a worker beside three peers', function () {
     await inPod('first', 'echo kept >/data/file');
     await kubectl('patch', 'pvc', 'local', '-p', '{"spec":{"resources":{"requests":{"storage":"20Mi"}}}}');
     await until('it has grown', async () => (await call('GET', `${CLAIMS}/local`)).status.capacity.storage === '20Mi');
-    await call('POST', SNAPSHOTS, { metadata: { name: 'then' }, spec: { source: { persistentVolumeClaimName: 'local' } } });
+    await call('POST', SNAPSHOTS, {
+      metadata: { name: 'then' },
+      spec: { source: { persistentVolumeClaimName: 'local' } },
+    });
     await until('the snapshot is ready', async () => (await call('GET', `${SNAPSHOTS}/then`)).status?.readyToUse);
     const dataSource = { apiGroup: 'snapshot.storage.k8s.io', kind: 'VolumeSnapshot', name: 'then' };
     for (const host of [1, WORKER]) {
@@ -87,7 +103,10 @@ describe('a worker beside three peers', function () {
       await mount(`restored-${host}`, `restored-${host}`, host);
       assert.equal(await inPod(`restored-${host}`, 'cat /data/file'), 'kept\n');
     }
-    await claim('clone', { dataSource: { kind: 'PersistentVolumeClaim', name: 'restored-1' }, resources: { requests: { storage: '20Mi' } } });
+    await claim('clone', {
+      dataSource: { kind: 'PersistentVolumeClaim', name: 'restored-1' },
+      resources: { requests: { storage: '20Mi' } },
+    });
     await mount('clone', 'clone', WORKER);
     assert.equal(await inPod('clone', 'cat /data/file'), 'kept\n');
     for (const pod of ['first', 'restored-1', 'restored-4', 'clone']) await call('DELETE', `${PODS}/${pod}`);
@@ -117,19 +136,39 @@ describe('a worker beside three peers', function () {
     await kubectl('uncordon', ...others);
   });
 
-  it("goes on with another peer when its own is cut off", async () => {
-    const servers = async () => [...(await readFile(cluster.agent(WORKER).logFile, 'utf8')).matchAll(/connected to a peer server=[\d.]+\.(\d+):/g)];
+  it('goes on with another peer when its own is cut off', async () => {
+    const servers = async () => [
+      ...(await readFile(cluster.agent(WORKER).logFile, 'utf8')).matchAll(/connected to a peer server=[\d.]+\.(\d+):/g),
+    ];
     const used = Number((await servers()).at(-1)?.[1]);
     await lab.cut(used);
     try {
-      const { tookMs } = await eventually('it has switched', WAIT_MS, async () => Number((await servers()).at(-1)?.[1]) !== used, 20);
+      const { tookMs } = await eventually(
+        'it has switched',
+        WAIT_MS,
+        async () => Number((await servers()).at(-1)?.[1]) !== used,
+        20,
+      );
       console.log(`      the switch from h${used} took ${Math.round(tookMs)} ms`);
-      await until('a pod is created', () => kubectl('run', 'later', '--image=busybox:skein', '--overrides={"spec":{"nodeName":"h4"}}', '--', 'sleep', '600'));
+      await until('a pod is created', () =>
+        kubectl(
+          'run',
+          'later',
+          '--image=busybox:skein',
+          '--overrides={"spec":{"nodeName":"h4"}}',
+          '--',
+          'sleep',
+          '600',
+        ),
+      );
       await until('it runs', async () => (await inPod('later', 'echo hello')) === 'hello\n');
     } finally {
       await lab.heal(used);
     }
-    await until('the peers are together', async () => (await call('GET', '/skein/v1/status')).view.members.length === 3);
+    await until(
+      'the peers are together',
+      async () => (await call('GET', '/skein/v1/status')).view.members.length === 3,
+    );
   });
 
   it('is not ready when it is cut off, and stops the pods that were deleted meanwhile', async () => {
