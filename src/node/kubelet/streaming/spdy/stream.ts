@@ -1,6 +1,6 @@
 /** One stream of a SPDY session. Writing sends to the client; `input` is what the client sends. */
 import { Readable, Writable } from 'node:stream';
-import type { Headers } from './headers.js';
+import type { Headers } from '../../../../base/spdy/headers.js';
 
 /** What a stream needs from its session. */
 export interface StreamLink {

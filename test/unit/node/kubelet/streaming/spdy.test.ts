@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { deflateSync } from 'node:zlib';
 import fc from 'fast-check';
-import { DICTIONARY } from '../../../../../src/node/kubelet/streaming/spdy/dictionary.js';
+import { DICTIONARY } from '../../../../../src/base/spdy/dictionary.js';
 import {
   controlFrame,
   dataFrame,
@@ -11,12 +11,12 @@ import {
   FrameType,
   MAX_CONTROL_BYTES,
   words,
-} from '../../../../../src/node/kubelet/streaming/spdy/frames.js';
+} from '../../../../../src/base/spdy/frames.js';
 import {
   HeaderDecoder,
   HeaderEncoder,
   MAX_HEADER_BYTES,
-} from '../../../../../src/node/kubelet/streaming/spdy/headers.js';
+} from '../../../../../src/base/spdy/headers.js';
 import { MAX_STREAMS, serveSpdy } from '../../../../../src/node/kubelet/streaming/spdy/session.js';
 import type { SpdyStream } from '../../../../../src/node/kubelet/streaming/spdy/stream.js';
 import { SpdyClient, synStream } from './spdy-client.js';
