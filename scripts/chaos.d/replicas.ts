@@ -1,6 +1,9 @@
 /** How many containers of the Deployment really run, on all hosts together, sampled: what is too many or too few, times seconds. */
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { systemClock } from '../../src/base/clock.js';
+import { CONTAINER_STATES, CRI } from '../../src/node/runtime/cri/api.js';
+import { CriClient } from '../../src/node/runtime/cri/client.js';
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 
 const SAMPLE_MS = 1_000;
@@ -57,7 +60,16 @@ export class Replicas {
     }
   }
 
+  private async containersByCri(host: number): Promise<number> {
+    const client = new CriClient(systemClock, this.cluster.lab.containerdAddress(host));
+    const filter = { labels: { 'io.kubernetes.pod.namespace': 'default' } };
+    const listed = client.call(CRI.listContainers, { filter }, { timeoutMs: TIMEOUT_MS });
+    const { items } = await listed.finally(() => client.close());
+    return items.filter(({ state }) => CONTAINER_STATES[state] === 'running').length;
+  }
+
   private containersOn(host: number): Promise<number> {
+    if (this.cluster.lab.runtime === 'cri') return this.containersByCri(host);
     const socketPath = this.cluster.lab.dockerHost(host).replace('unix://', '');
     return new Promise((resolve, reject) => {
       const options = { socketPath, path: `/containers/json?filters=${FILTERS}`, timeout: TIMEOUT_MS };

@@ -4,4 +4,4 @@ export const DEFAULT_DATA_DIR = '/var/lib/skein';
 
 /** Whether pods are containers with addresses of their own. */
 export const runsPods = ({ runtime }: { readonly runtime: string }): boolean =>
-  runtime === 'docker' || runtime === 'containerd';
+  runtime === 'docker' || runtime === 'containerd' || runtime === 'cri';

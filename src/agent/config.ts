@@ -150,6 +150,26 @@ export const agentConfigSchema = z.strictObject({
     .string()
     .default('/run/containerd/containerd.sock')
     .describe('Socket of containerd, with the containerd runtime'),
+  criEndpoint: z
+    .string()
+    .regex(/^(?:unix:\/\/)?\/./, 'must be a Unix socket, such as unix:///run/crio/crio.sock')
+    .default('unix:///run/containerd/containerd.sock')
+    .describe('Socket of CRI-O or of containerd, with the cri runtime'),
+  criImagePort: port
+    .default(7451)
+    .describe('TCP port on loopback at which a CRI runtime pulls imported images and the sandbox image'),
+  cniBinDir: z
+    .string()
+    .regex(/^(?:\/|$)/, 'must be an absolute path')
+    .default('')
+    .describe("A CRI runtime's directory of CNI plugins. Empty: the one that containerd reports, else /opt/cni/bin"),
+  cniConfDir: z
+    .string()
+    .regex(/^(?:\/|$)/, 'must be an absolute path')
+    .default('')
+    .describe(
+      "A CRI runtime's directory of CNI configurations. Empty: the one that containerd reports, else /etc/cni/net.d",
+    ),
   runtimeHandlers: lines(handlerProblem)
     .default([])
     .describe(
@@ -170,9 +190,9 @@ export const agentConfigSchema = z.strictObject({
       'OCI runtime that containerd uses. auto: crun, which starts containers in half the time, where it is installed and works; otherwise runc',
     ),
   runtime: z
-    .enum(['docker', 'containerd', 'process', 'fake'])
+    .enum(['docker', 'containerd', 'cri', 'process', 'fake'])
     .default('docker')
-    .describe('Container runtime; containerd starts containers faster than Docker Engine'),
+    .describe('Container runtime; containerd starts containers faster than Docker Engine, and cri is for CRI-O'),
   allowedUnsafeSysctls: z
     .string()
     .default('')
@@ -220,7 +240,7 @@ export const agentConfigSchema = z.strictObject({
     .max(19)
     .default(-10)
     .describe(
-      'CPU scheduling priority of the agent, as in nice(1), so that heartbeats are on time on a busy machine. Needs root, and the docker or containerd runtime',
+      'CPU scheduling priority of the agent, as in nice(1), so that heartbeats are on time on a busy machine. Needs root, and the docker, containerd or cri runtime',
     ),
   safeMode: flag
     .default(false)

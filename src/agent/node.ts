@@ -42,7 +42,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const servedPorts = async () => (await ingress?.ports()) ?? [];
   const networking = createNodeNetworking({ ...deps, nodes, servedPorts, onReady: onStatusChange }, settings);
   const { network, ruleEvents, dns, proxy } = networking;
-  const engine = measuredRuntime(createRuntime(deps, config, nodeName, network), deps);
+  const engine = measuredRuntime(await createRuntime(deps, config, nodeName, network), deps);
   const policies =
     network && createPolicies({ ...deps, ...settings, nodes, network, servers, runtime: engine }, nodeName);
   const runtime = policies ? guarded(engine, policies) : engine;
@@ -151,7 +151,7 @@ function poolAddresses(deps: NodeDeps, { nodeName, address }: NodeSettings): Ser
 
 /** Leaves nothing of a node on this machine: its pods end, its network goes. To be called while there is no {@link LocalNode}. */
 export async function vacateNode(deps: NodeDeps, { config, nodeName, clusterCidr }: NodeSettings): Promise<void> {
-  await endPods(createRuntime(deps, config, nodeName, undefined));
+  await endPods(await createRuntime(deps, config, nodeName, undefined));
   if (!runsPods(config)) return;
   await removePolicies();
   const stateDir = join(config.dataDir, 'network');

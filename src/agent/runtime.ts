@@ -14,12 +14,12 @@ const handlersOf = ({ runtimeHandlers }: AgentConfig) =>
     runtimeHandlers.map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),
   );
 
-export function createRuntime(
+export async function createRuntime(
   deps: NodeDeps,
   config: AgentConfig,
   nodeName: string,
   network: PodNetwork | undefined,
-): Runtime {
+): Promise<Runtime> {
   const stateDirectory = join(config.dataDir, 'runtime');
   switch (config.runtime) {
     case 'docker':
@@ -38,6 +38,14 @@ export function createRuntime(
           handlers: handlersOf(config),
         },
       );
+    case 'cri': {
+      const { CriRuntime } = await import('../node/runtime/cri/cri-runtime.js');
+      const { criEndpoint: endpoint, criImagePort: imagePort, cniBinDir, cniConfDir } = config;
+      return new CriRuntime(
+        { ...deps, network },
+        { endpoint, stateDirectory, scope: nodeName, imagePort, cniBinDir, cniConfDir },
+      );
+    }
     case 'process':
       return new ProcessRuntime(deps, { stateDirectory });
     case 'fake':

@@ -12,8 +12,8 @@ import { installCommand, onEnterpriseLinux, type Distribution } from './packages
 export interface EngineFacts {
   /** `Docker Engine` */
   readonly name: string;
-  /** Debian's name of what brings it. */
-  readonly package: string;
+  /** Debian's name of what brings it; absent for a CRI runtime, which is the operator's choice. */
+  readonly package?: string;
   /** Why none answers; undefined when one does. */
   readonly problem: string | undefined;
   readonly isSnap?: boolean;
@@ -158,12 +158,13 @@ function judgeIptables({ iptables, isEnterpriseLinux }: MachineFacts): Finding[]
 }
 
 function judgeEngine(distribution: Distribution, engine: EngineFacts): Finding {
-  const packages = [engine.package];
+  const packages = engine.package === undefined ? [] : [engine.package];
   const install = installCommand(distribution, packages);
   // Without packages: --with-docker must not install a second engine beside the snap.
   if (engine.isSnap) return { level: 'error', text: DOCKER_SNAP_PROBLEM, remedy: `snap remove docker && ${install}` };
   if (engine.problem === undefined) return { level: 'ok', text: `${engine.name} is running` };
-  return { level: 'error', text: `no ${engine.name} answers: ${engine.problem}`, remedy: install, packages };
+  const remedy = packages.length > 0 ? install : 'start CRI-O or containerd, and name its socket with --cri-endpoint';
+  return { level: 'error', text: `no ${engine.name} answers: ${engine.problem}`, remedy, packages };
 }
 
 const NO_MEMORY_CGROUP: Finding = {

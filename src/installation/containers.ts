@@ -15,6 +15,9 @@ export interface EnginePlace {
   readonly runtime: string;
   readonly dockerHost: string;
   readonly containerdAddress: string;
+  readonly criEndpoint: string;
+  readonly cniBinDir: string;
+  readonly cniConfDir: string;
   readonly dataDir: string;
 }
 
@@ -35,9 +38,14 @@ export async function loadImages(clock: Clock, place: EnginePlace, files: readon
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined) throw new Error(`there is no image archive ${missing}`);
   const images = new DockerImages(new DockerEngine(clock, { host: place.dockerHost }), clock);
-  const inContainerd = place.runtime === 'containerd';
+  const load = async (file: string) => {
+    if (place.runtime === 'cri') return (await import('./cri.js')).loadForCri(clock, place, file);
+    return place.runtime === 'containerd'
+      ? loadIntoContainerd(clock, place, file)
+      : images.load(createReadStream(file));
+  };
   for (const file of files) {
-    const names = await (inContainerd ? loadIntoContainerd(clock, place, file) : images.load(createReadStream(file)));
+    const names = await load(file);
     if (names.length === 0)
       throw new Error(`${file} contains no image with a name: is it an archive of \`docker save\`?`);
   }

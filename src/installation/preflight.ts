@@ -4,6 +4,7 @@
 import { access, constants, stat } from 'node:fs/promises';
 import { request } from 'node:http';
 import { connect, createServer } from 'node:net';
+import { systemClock } from '../base/clock.js';
 import { makeDirectories } from '../base/directories.js';
 import { hasIdentity } from '../security/ca/has-identity.js';
 import { loadIdentity } from '../security/ca/identity-store.js';
@@ -16,6 +17,7 @@ interface PreflightSettings extends Readonly<Record<'apiPort' | 'p2pPort' | 'kub
   readonly runtime: string;
   readonly dockerHost: string;
   readonly containerdAddress: string;
+  readonly criEndpoint: string;
 }
 
 export class PreflightError extends Error {
@@ -36,6 +38,7 @@ export async function preflight(config: PreflightSettings, address: string): Pro
   if (await hasIdentity(config.dataDir)) return;
   if (config.runtime === 'docker') await checkDocker(config.dockerHost);
   if (config.runtime === 'containerd') await checkContainerd(config.containerdAddress);
+  if (config.runtime === 'cri') await checkCri(config.criEndpoint);
 }
 
 async function checkDataDir(dir: string): Promise<void> {
@@ -117,6 +120,11 @@ async function checkDocker(dockerHost: string): Promise<void> {
 async function checkContainerd(path: string): Promise<void> {
   const problem = await pingContainerd(path);
   if (problem !== undefined) throw new PreflightError(`no containerd answers at ${path}: ${problem}`);
+}
+
+async function checkCri(endpoint: string): Promise<void> {
+  const { problem } = await (await import('./cri.js')).examineCri(systemClock, endpoint);
+  if (problem !== undefined) throw new PreflightError(`no CRI runtime answers (--cri-endpoint): ${problem}`);
 }
 
 /** Undefined when it answers; else what is wrong and what helps. */

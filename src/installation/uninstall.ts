@@ -31,6 +31,22 @@ export interface Removal {
   readonly keepData: boolean;
 }
 
+async function removeFromRuntime(
+  clock: Clock,
+  { engine, keepData }: Removal,
+  node: string | undefined,
+  imagesBefore: readonly string[] | undefined,
+): Promise<{ readonly containers: number; readonly images: number }> {
+  if (engine.runtime === 'cri') return (await import('./cri.js')).removeFromCri(clock, engine, node, keepData);
+  if (engine.runtime === 'containerd') return removeFromContainerd(clock, engine, node);
+  return removeContainers(clock, {
+    host: engine.dockerHost,
+    dataDir: engine.dataDir,
+    ...(node === undefined ? {} : { node }),
+    ...(imagesBefore ? { imagesBefore } : {}),
+  });
+}
+
 /** What could not be removed; empty when all is gone. */
 export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<readonly string[]> {
   const { clock, command, say } = deps;
@@ -46,19 +62,12 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   await removeHaproxy(deps, haproxyDirectories(dataDir)).catch((error: Error) => void failures.push(error.message));
   say('removing its containers');
   try {
-    const found =
-      engine.runtime === 'containerd'
-        ? await removeFromContainerd(clock, engine, node)
-        : await removeContainers(clock, {
-            host: engine.dockerHost,
-            dataDir: engine.dataDir,
-            ...(node === undefined ? {} : { node }),
-            ...(before ? { imagesBefore: before.images } : {}),
-          });
+    const found = await removeFromRuntime(clock, removal, node, before?.images);
     say(`removed ${found.containers} containers and ${found.images} images`);
   } catch (error) {
     if ((error as { code?: string }).code === 'ERR_RUNTIME_UNREACHABLE') {
-      const at = engine.runtime === 'containerd' ? engine.containerdAddress : engine.dockerHost;
+      const other = engine.runtime === 'cri' ? engine.criEndpoint : engine.dockerHost;
+      const at = engine.runtime === 'containerd' ? engine.containerdAddress : other;
       say(`no container engine answers at ${at}: skein's containers, if any, were not removed`);
     } else failures.push(`containers: ${(error as Error).message}`);
   }

@@ -6,7 +6,7 @@ import { START } from './layout.js';
 export const UNIT_TEXT = `[Unit]
 Description=skein, a peer of a Kubernetes-API cluster
 Wants=network-online.target
-After=network-online.target docker.service containerd.service time-sync.target
+After=network-online.target docker.service containerd.service crio.service time-sync.target
 # Retries forever: a machine may come up long before its network.
 StartLimitIntervalSec=0
 

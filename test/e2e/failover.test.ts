@@ -25,7 +25,7 @@ describe('a cluster of three loses peers', function () {
     // What was replaced while its node was away goes too: a container for each pod remains, which is its own sandbox.
     await eventually('only the three replicas remain', 60_000, async () => {
       const pods = await (await cluster.api(1)).list('/api/v1/pods');
-      return pods.length === 3 && (await containers()).length === 3;
+      return pods.length === 3 && (await containers()).length === (cluster.lab.runtime === 'cri' ? 6 : 3);
     });
   });
 
@@ -248,6 +248,8 @@ describe('a cluster of three loses peers', function () {
   async function containers(): Promise<string[]> {
     const found = await Promise.all(
       HOSTS.map(async (host) => {
+        // With its sandbox, each pod has two there.
+        if (cluster.lab.runtime === 'cri') return Object.entries(await cluster.lab.tasks(host)).map(String);
         const ids = (await cluster.lab.docker(host, 'ps', '--no-trunc', '-q')).split('\n').filter((id) => id !== '');
         if (ids.length === 0) return [];
         const lines = await cluster.lab.docker(host, 'inspect', '--format', '{{.Id}} {{.State.StartedAt}}', ...ids);

@@ -97,7 +97,7 @@ describe('joining a cluster', function () {
 
   it('says when there is no Docker', async () => {
     await fresh(async (dataDir) => {
-      const result = await agentEnds(2, dataDir, '--docker-host', 'unix:///nowhere/docker.sock');
+      const result = await agentEnds(2, dataDir, '--runtime', 'docker', '--docker-host', 'unix:///nowhere/docker.sock');
       assertOneLine(result, /docker/i);
     });
   });

@@ -1,6 +1,7 @@
 /** `skein check`: whether this machine can be a peer, and what it lacks. */
 import type { Command } from 'commander';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
+import type { Clock } from '../../base/clock.js';
 import { pingContainerd, pingDocker } from '../../installation/preflight.js';
 import { systemCommand } from '../../host/command.js';
 import { judge, readMachine, type EngineFacts, type Finding } from '../../installation/checks.js';
@@ -17,6 +18,7 @@ interface Flags extends ConnectionFlags {
   readonly network?: boolean;
   readonly dockerHost?: string;
   readonly runtime?: string;
+  readonly criEndpoint?: string;
   readonly witness?: boolean;
 }
 
@@ -25,7 +27,8 @@ export function configure(command: Command, context: CliContext): void {
     .description('Run the preflight checks of `skein install`, print how to fix what fails, and list the hardware.')
     .option('--data-dir <dir>', 'Data directory (default: /var/lib/skein; SKEIN_DATA_DIR)')
     .option('--docker-host <url>', 'Address of the Docker Engine (SKEIN_DOCKER_HOST, DOCKER_HOST)')
-    .option('--runtime <name>', 'Container runtime: docker or containerd (default: docker; SKEIN_RUNTIME)')
+    .option('--runtime <name>', 'Container runtime: docker, containerd or cri (default: docker; SKEIN_RUNTIME)')
+    .option('--cri-endpoint <url>', 'Socket of the CRI runtime (SKEIN_CRI_ENDPOINT)')
     .option('--witness', 'Check for a witness, which needs no container runtime (SKEIN_WITNESS)')
     .option('--network', 'Instead, test pod traffic between all nodes of a running cluster, and print what to open')
     .option('--kubeconfig <file>', 'With --network: kubeconfig file (default: as for `skein status`)')
@@ -44,14 +47,16 @@ export function configure(command: Command, context: CliContext): void {
     });
 }
 
-export async function examine(settings: Flags, { env }: CliContext): Promise<Finding[]> {
+export async function examine(settings: Flags, { env, clock }: CliContext): Promise<Finding[]> {
   const config = loadConfig({ ...settings }, { ...env, SKEIN_JOIN: undefined }, undefined);
-  const engine = config.witness ? undefined : await engineOf(config);
+  const engine = config.witness ? undefined : await engineOf(config, clock);
   const facts = { path: env['PATH'] ?? '', dataDir: config.dataDir, engine, hasNetwork: hasNetwork() };
   return judge(await readMachine(systemCommand, facts));
 }
 
-async function engineOf(config: AgentConfig): Promise<EngineFacts> {
+async function engineOf(config: AgentConfig, clock: Clock): Promise<EngineFacts> {
+  if (config.runtime === 'cri')
+    return (await import('../../installation/cri.js')).examineCri(clock, config.criEndpoint);
   return config.runtime === 'containerd'
     ? { name: 'containerd', package: 'containerd', problem: await pingContainerd(config.containerdAddress) }
     : {

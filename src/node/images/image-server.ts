@@ -59,7 +59,8 @@ export class ImageServer {
   }
 
   private async sendStatus(reference: string, platform: string | undefined, response: ServerResponse): Promise<void> {
-    const image = await this.runtime.imageStatus(reference);
+    const found = await this.runtime.imageStatus(reference);
+    const image = found?.cannotBeSaved ? undefined : found;
     const fits = !platform || !image?.platform || image.platform === platform;
     if (!image || !fits) {
       refuse(response, 404, image ? `the image is for ${image.platform}` : 'no such image');

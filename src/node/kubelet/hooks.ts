@@ -72,6 +72,7 @@ export async function runCommand(
       onStderr: collect,
       signal: abort.signal,
       killOnAbort: true,
+      abortsAfterMs: timeoutMs,
       ...(sinceBegun ? { observe: (ask) => (hasBegun = ask) } : {}),
     });
     // A runtime that is slow to notice the abort must not hold up the caller.

@@ -2,7 +2,7 @@
  * Copies a container's log from the engine's file to one in CRI format, each line once, also over restarts of the agent. A container
  * that says nothing costs nothing: its file is watched by the kernel. One that says much is looked at a few times a second.
  */
-import { watch } from 'node:fs';
+import { existsSync, watch } from 'node:fs';
 import type { Clock } from '../../base/clock.js';
 import { CriFile, type RotationLimits } from './cri-file.js';
 import { fromCri, parseLine, sortable, toCri, type LogLine } from '../runtime/cri-lines.js';
@@ -110,6 +110,8 @@ export class LogCopy {
         watcher = watch(this.source.path, () => resolve());
         watcher.on('error', () => resolve());
       } catch {
+        // Between a rotation and the runtime's next file.
+        if (existsSync(`${this.source.path}.1`)) return void this.clock.timer(GATHER_MS, resolve);
         // The file is gone, and with it whoever could write more.
         this.ended = true;
         resolve();

@@ -36,7 +36,14 @@ const CRI = /^(\S+) (stdout|stderr) ([FP])(?::\S*)? (.*)$/s;
 export function fromCri(line: string): LogLine | undefined {
   const [, time, stream, tag, text] = CRI.exec(line) ?? [];
   if (time === undefined || stream === undefined || text === undefined) return undefined;
-  return { time, stream, partial: tag === 'P', text };
+  return { time: time.endsWith('Z') ? time : inUtc(time), stream, partial: tag === 'P', text };
+}
+
+/** CRI runtimes write the machine's local time with its offset. */
+function inUtc(time: string): string {
+  const [, seconds, fraction = '', offset] = /^([^.]{19})(\.\d+)?([+-]\d\d:\d\d)$/.exec(time) ?? [];
+  const ms = Date.parse(`${seconds}${offset}`);
+  return Number.isNaN(ms) ? time : `${new Date(ms).toISOString().slice(0, 19)}${fraction}Z`;
 }
 
 /** Characters of a line that was written in parts; what is longer stays in parts. */

@@ -17,6 +17,7 @@ export async function endPods(runtime: Runtime): Promise<void> {
       if (state === 'ready') await runtime.stopSandbox(id);
       await runtime.removeSandbox(id);
     }
+    await runtime.vacate?.();
   } finally {
     await runtime.stop();
   }

@@ -9,14 +9,14 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Runtime } from './runtime.js';
 import { endPods } from './leftover-pods.js';
 
-type Name = 'docker' | 'containerd' | 'process' | 'fake';
+type Name = 'docker' | 'containerd' | 'cri' | 'process' | 'fake';
 
 const FILE = 'name';
 
 export function leaveFormerRuntime(
   directory: string,
   present: Name,
-  make: (name: Name) => Runtime,
+  make: (name: Name) => Runtime | Promise<Runtime>,
   log: Logger,
 ): Service {
   return {
@@ -26,7 +26,7 @@ export function leaveFormerRuntime(
       if (former !== undefined && former !== present) {
         log.info('stopping the pods of the previous container runtime', { runtime: former });
         try {
-          await endPods(make(former));
+          await endPods(await make(former));
         } catch (error) {
           // It is asked again by the next start.
           log.warn('pods of the former runtime may still run', { runtime: former, error: errorText(error) });

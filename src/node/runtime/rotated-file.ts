@@ -64,7 +64,10 @@ export class RotatedFile {
     const inodes = await Promise.all(paths.map(inodeOf));
     const at = this.file ? inodes.indexOf(this.inode) : -1;
     const path = at > 0 ? paths[at - 1] : at < 0 ? paths.at(-1) : undefined;
-    return path !== undefined && (await this.take(path));
+    if (path === undefined) return false;
+    // The writer may have added to this one between the last read and the rotation.
+    if (this.file && (await this.file.stat()).size > this.offset) return true;
+    return this.take(path);
   }
 
   private async take(path: string): Promise<boolean> {

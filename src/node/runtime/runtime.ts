@@ -1,7 +1,7 @@
 /**
  * What the kubelet needs of a container engine: shaped after the CRI, reduced to what one node needs. Implemented by
- * `docker` (Docker Engine, or Podman's compatible socket), `process` (plain supervised processes) and `fake`
- * (simulation, scale tests). One contract suite runs against all three.
+ * `docker` (Docker Engine, or Podman's compatible socket), `containerd`, `cri`, `process` (plain supervised processes)
+ * and `fake` (simulation, scale tests). One contract suite runs against all of them.
  *
  * The runtime is the truth about what runs: everything the kubelet must remember about a container travels in its
  * labels and annotations, so a restarted agent adopts what it finds.
@@ -218,6 +218,8 @@ export interface Image {
   readonly platform?: string;
   /** Made for other machines than this one. */
   readonly foreign?: boolean;
+  /** {@link Runtime.saveImage} refuses it, so peers cannot get it from this node. */
+  readonly cannotBeSaved?: boolean;
 }
 
 export interface LogOptions {
@@ -250,6 +252,8 @@ export interface ExecOptions {
   readonly signal: AbortSignal;
   /** An abort also kills what the command has started; without it, that may go on. */
   readonly killOnAbort?: boolean;
+  /** When the signal will abort, for a runtime that must be told beforehand to kill a command. */
+  readonly abortsAfterMs?: number | undefined;
   /** Called at once where the runtime can tell whether the command runs already, or has ended. */
   readonly observe?: (hasBegun: () => Promise<boolean>) => void;
 }
@@ -282,6 +286,8 @@ export interface Runtime {
   features(): RuntimeFeatures;
   /** Leaves everything running. */
   stop(): Promise<void>;
+  /** Removes what the agent has put into the runtime's own directories. For after the last pod has gone. */
+  vacate?(): Promise<void>;
   /** Calls `listener` after every change, until the returned function is called. */
   onEvent(listener: (event: RuntimeEvent) => void): () => void;
 

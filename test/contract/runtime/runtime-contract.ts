@@ -22,6 +22,8 @@ export interface RuntimeUnderTest {
   readonly lone?: boolean;
   /** Listens on the pod's port 8080 and answers `pong` to every connection. */
   readonly server: readonly string[];
+  /** As with the CRI, which returns a killable command's output at its end, and kills nothing that it started. */
+  readonly killsOnlyTheCommand?: boolean;
   readonly stop: () => Promise<void>;
 }
 
@@ -303,12 +305,12 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       assert.ok(exitCode === 126 || exitCode === 127, `exit code ${exitCode}`);
     });
 
-    it('kills a command with what it started when told so', async () => {
+    it('kills a command when told so, with what it started where the runtime can', async () => {
       const { id } = await run(PROGRAMS.rest);
       const abort = new AbortController();
       let child = '';
       const running = runtime.exec(id, {
-        command: PROGRAMS.parent,
+        command: under.killsOnlyTheCommand ? ['tail', '-f', '/dev/null'] : PROGRAMS.parent,
         tty: false,
         stdin: undefined,
         onStdout: (data) => (child += Buffer.from(data).toString()),
@@ -317,7 +319,10 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
         killOnAbort: true,
       });
       const ended = assert.rejects(running, /enough/);
-      await until('the command has started another', () => Promise.resolve(child.endsWith('\n')));
+      await until('the process to be killed runs', async () => {
+        if (under.killsOnlyTheCommand) child = (await execIn(id, ['pidof', 'tail'])).stdout;
+        return child.endsWith('\n');
+      });
       const lives = async () => {
         const { exitCode } = await execIn(id, ['grep', '-q', '^State:.[RSD]', `/proc/${child.trim()}/status`]);
         return exitCode === 0;

@@ -1,5 +1,4 @@
 /** One `skein agent` process on a host of the lab. */
-import { usesContainerd } from './containerd.js';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFile, open, readFile } from 'node:fs/promises';
@@ -49,9 +48,11 @@ export class Agent {
   flags(dataDir = this.dataDir): string[] {
     const docker = this.lab.dockerHost(this.host);
     const address = this.toldAddress ? ['--address', this.address] : [];
-    const runtime = usesContainerd
-      ? ['--runtime', 'containerd', '--containerd-address', this.lab.containerdAddress(this.host)]
-      : [];
+    const socket = [
+      this.lab.runtime === 'cri' ? '--cri-endpoint' : '--containerd-address',
+      this.lab.containerdAddress(this.host),
+    ];
+    const runtime = this.lab.runtime === 'docker' ? [] : ['--runtime', this.lab.runtime, ...socket];
     return ['--name', this.name, '--data-dir', dataDir, ...address, '--docker-host', docker, ...runtime];
   }
 

@@ -224,9 +224,9 @@ export class Cluster {
 /** Declares set-up and tear-down of a cluster for the enclosing suite; skipped, loudly, where there can be no hosts. */
 export function useCluster(
   count: number,
-  { agents = true, sites }: { agents?: boolean; sites?: string } = {},
+  { agents = true, sites, runtime }: { agents?: boolean; sites?: string; runtime?: string } = {},
 ): Cluster {
-  const cluster = new Cluster();
+  const cluster = new Cluster(new Lab(runtime));
   let failed = false;
   before('hosts and agents are up', async function () {
     this.timeout(180_000);

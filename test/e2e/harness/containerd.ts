@@ -1,6 +1,6 @@
 /**
  * The containerd that each host's Docker Engine has brought, for agents that use it without the engine. With SKEIN_E2E_RUNTIME=containerd all
- * agents of the lab do.
+ * agents of the lab do. With SKEIN_E2E_RUNTIME=cri they use a second containerd, by its CRI plugin.
  */
 import { spawn } from 'node:child_process';
 import { systemClock } from '../../../src/base/clock.js';
@@ -10,10 +10,8 @@ import { ContainerdImages } from '../../../src/node/runtime/containerd/images.js
 import type { Lab } from './lab.js';
 import { eventually } from './wait.js';
 
-export const usesContainerd = process.env['SKEIN_E2E_RUNTIME'] === 'containerd';
-
 /** As the runtime calls it. */
-const NAMESPACE = 'skein';
+const namespaceOf = ({ runtime }: Lab) => (runtime === 'cri' ? 'k8s.io' : 'skein');
 
 export class HostContainerds {
   private readonly clients: ReadonlyMap<number, ContainerdClient>;
@@ -22,7 +20,7 @@ export class HostContainerds {
     private readonly lab: Lab,
     hosts: readonly number[],
   ) {
-    const clientOf = (host: number) => new ContainerdClient(systemClock, lab.containerdAddress(host), NAMESPACE);
+    const clientOf = (host: number) => new ContainerdClient(systemClock, lab.containerdAddress(host), namespaceOf(lab));
     this.clients = new Map(hosts.map((host) => [host, clientOf(host)]));
   }
 
@@ -55,7 +53,7 @@ export class HostContainerds {
 
 /** Gives each host's containerd images of its engine, where agents use the former. */
 export async function copyImages(lab: Lab, hosts: readonly number[], images: readonly string[]): Promise<void> {
-  if (!usesContainerd) return;
+  if (lab.runtime === 'docker') return;
   const containerds = new HostContainerds(lab, hosts);
   try {
     await containerds.copy(...images);

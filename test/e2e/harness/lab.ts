@@ -48,6 +48,9 @@ export class Lab {
   /** With sites, {@link address} is only where this process reaches a host: the host itself does not know that address. */
   hasSites = false;
 
+  /** `runtime` is what agents run pods with: `docker`, `containerd` or `cri`. */
+  constructor(readonly runtime = process.env['SKEIN_E2E_RUNTIME'] ?? 'docker') {}
+
   /** Starts hosts 1 to `count`; what a crashed run of the same name left goes first. Rejects while another run has them. */
   async up(count: number, ...options: string[]): Promise<void> {
     const owner = Number(await readFile(this.ownerFile, 'utf8').catch(() => '0'));
@@ -55,7 +58,10 @@ export class Lab {
       throw new Error(`process ${owner} uses the lab ${this.name}: set SKEIN_E2E_LAB to another name`);
     }
     await this.down();
-    await must(LAB, ['up', String(count), ...options], { env: this.env, timeoutMs: 120_000 });
+    await must(LAB, ['up', String(count), ...options, ...(this.runtime === 'cri' ? ['--cri'] : [])], {
+      env: this.env,
+      timeoutMs: 120_000,
+    });
     this.hasSites = options.includes('--sites');
     await writeFile(this.ownerFile, String(process.pid));
     const status = await must(LAB, ['status'], { env: this.env });
@@ -104,9 +110,9 @@ export class Lab {
     return `unix:///run/skein-lab/${this.name}/h${host}/docker.sock`;
   }
 
-  /** Of the containerd that the host's engine has brought. */
+  /** Of the containerd that the host's engine has brought, or of the one with a CRI plugin. */
   containerdAddress(host: number): string {
-    return `/run/skein-lab/${this.name}/h${host}/exec/containerd/containerd.sock`;
+    return `/run/skein-lab/${this.name}/h${host}/${this.runtime === 'cri' ? 'cri' : 'exec/containerd'}/containerd.sock`;
   }
 
   /** The command line that runs `argv` on a host; its process is the command's own. */
@@ -127,8 +133,27 @@ export class Lab {
     return must('docker', ['--host', this.dockerHost(host), ...args]);
   }
 
-  /** Restarts a host's Docker Engine, as an upgrade of it does. */
+  /** The processes of the sandboxes and containers that a host's CRI runtime runs, by their ids. */
+  async tasks(host: number): Promise<Record<string, string>> {
+    const rows = (await this.ctr(host, 'tasks', 'list')).matchAll(/^(\w+) +(\d+) +RUNNING/gm);
+    return Object.fromEntries([...rows].map(([, id = '', pid = '']) => [id, pid]));
+  }
+
+  async pidOf(host: number, containerId: string): Promise<string> {
+    if (this.runtime === 'cri') return (await this.tasks(host))[containerId] ?? '';
+    return (await this.docker(host, 'inspect', '--format', '{{.State.Pid}}', containerId)).trim();
+  }
+
+  private ctr(host: number, ...args: string[]): Promise<string> {
+    return must('ctr', ['--address', this.containerdAddress(host), '--namespace', 'k8s.io', ...args]);
+  }
+
+  /** Restarts a host's Docker Engine, as an upgrade of it does. That ends its containers, and so those of a CRI runtime are killed. */
   async restartEngine(host: number): Promise<void> {
+    for (const id of this.runtime === 'cri' ? Object.keys(await this.tasks(host)) : []) {
+      // It may have ended with its sandbox.
+      await this.ctr(host, 'tasks', 'kill', '--signal', 'KILL', id).catch(() => undefined);
+    }
     await must(LAB, ['restart', String(host)], { env: this.env, timeoutMs: 120_000 });
   }
 

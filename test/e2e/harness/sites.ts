@@ -64,8 +64,7 @@ export class Sites {
       hosts.map(async (host) => {
         const { status } = await this.run(webPod(`web-${host}`, host));
         const id = status.containerStatuses[0].containerID.replace(/^.*\/\//, '');
-        const pid = await this.cluster.lab.docker(host, 'inspect', '--format', '{{.State.Pid}}', id);
-        this.pods.set(host, { ip: status.podIP, pid: pid.trim() });
+        this.pods.set(host, { ip: status.podIP, pid: await this.cluster.lab.pidOf(host, id) });
       }),
     );
   }

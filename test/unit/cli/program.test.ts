@@ -126,7 +126,7 @@ Options:
     );
     assert.ok(
       text.includes(
-        '--runtime <docker|containerd|process|fake> Container runtime; containerd starts containers faster than Docker Engine (default: docker; SKEIN_RUNTIME)',
+        '--runtime <docker|containerd|cri|process|fake> Container runtime; containerd starts containers faster than Docker Engine, and cri is for CRI-O (default: docker; SKEIN_RUNTIME)',
       ),
     );
     assert.ok(text.includes('--api-port <n> TCP port of the Kubernetes API (HTTPS) (default: 6443; SKEIN_API_PORT)'));

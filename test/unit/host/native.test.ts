@@ -29,6 +29,7 @@ describe('native programs', () => {
       'log-writer': nativeProgram('log-writer', architecture),
       relay: nativeProgram('relay', architecture),
       mounter: nativeProgram('mounter', architecture),
+      cni: nativeProgram('cni', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {
       // Older kernels clear the rest of a part's last page in the file, and kill the program when there is no such page.

@@ -14,6 +14,8 @@ export interface RuntimeUse {
 const DAEMONS: Readonly<Record<string, readonly string[]>> = {
   docker: ['dockerd', 'containerd'],
   containerd: ['containerd'],
+  cri: ['containerd', 'crio'],
+  'cri-o': ['crio'],
 };
 /** USER_HZ, the same on amd64 and arm64. */
 const TICK_MS = 10;

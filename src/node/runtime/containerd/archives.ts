@@ -13,6 +13,9 @@ import { isValidReference, parseReference } from './references.js';
 
 const tar = (): typeof TarStream => createRequire(import.meta.url)('tar-stream') as typeof TarStream;
 
+type Sink = Pick<Content, 'write' | 'document'>;
+type Source = { read(digest: string): AsyncIterable<Uint8Array> };
+
 interface Listed {
   readonly Config: string;
   readonly RepoTags: readonly string[] | null;
@@ -37,7 +40,7 @@ const refuse = (text: string): never => {
  * Stores the files of an archive and returns its images. No file is kept in memory or written under its own name, and links are
  * only followed within the archive. Files that no image refers to go with the lease.
  */
-export async function readArchive(content: Content, archive: Readable, lease: string): Promise<ArchivedImage[]> {
+export async function readArchive(content: Sink, archive: Readable, lease: string): Promise<ArchivedImage[]> {
   const files = new Map<string, Descriptor>();
   const links = new Map<string, string>();
   const extract = tar().extract();
@@ -92,7 +95,7 @@ async function* decompressed(archive: Readable): AsyncGenerator<Uint8Array> {
 }
 
 /** As a layer. containerd finds out how a layer of the plain type is compressed; before 2.0 it knows no Docker type for zstd. */
-async function store(content: Content, source: AsyncIterable<unknown>, lease: string): Promise<Descriptor> {
+async function store(content: Sink, source: AsyncIterable<unknown>, lease: string): Promise<Descriptor> {
   let head = Buffer.alloc(0);
   async function* seen() {
     for await (const part of source as AsyncIterable<Uint8Array>) {
@@ -135,7 +138,7 @@ function parseListing(text: Uint8Array): Listed[] {
   });
 }
 
-export function writeArchive(content: Content, { names, manifest }: ArchivedImage): Readable {
+export function writeArchive(content: Source, { names, manifest }: ArchivedImage): Readable {
   const pack = tar().pack();
   const pathOf = (digest: string) => `blobs/${digest.replace(':', '/')}`;
   const put = async ({ digest, size }: Descriptor): Promise<void> => {

@@ -65,7 +65,7 @@ export interface LauncherSettings {
   readonly handlers?: Readonly<Record<string, string>> | undefined;
 }
 
-const NO_MEMORY_CGROUP =
+export const NO_MEMORY_CGROUP =
   'The memory limit is not enforced: the memory cgroup is disabled. Add cgroup_enable=memory to the kernel command line.';
 const CLOSE_MS = 3_000;
 /** Users of images that are remembered. */

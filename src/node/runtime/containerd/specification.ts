@@ -88,7 +88,7 @@ const ALL_CAPABILITIES = [
   'PERFMON BPF CHECKPOINT_RESTORE',
 ].flatMap((names) => names.split(' ').map((name) => `CAP_${name}`));
 
-const MASKED = [
+export const MASKED = [
   '/proc/acpi',
   '/proc/asound',
   '/proc/kcore',
@@ -101,9 +101,12 @@ const MASKED = [
   '/sys/firmware',
   '/sys/devices/virtual/powercap',
 ];
-const READ_ONLY = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
+export const READ_ONLY = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 /** Any user of a container may listen on any port and ping. */
-const NETWORK_SYSCTLS = { 'net.ipv4.ip_unprivileged_port_start': '0', 'net.ipv4.ping_group_range': '0 2147483647' };
+export const NETWORK_SYSCTLS = {
+  'net.ipv4.ip_unprivileged_port_start': '0',
+  'net.ipv4.ping_group_range': '0 2147483647',
+};
 const SANDBOX_OOM_SCORE = -998;
 /** Smallest memory limit a container starts with, in bytes. */
 const MIN_MEMORY = 6 * 1024 * 1024;

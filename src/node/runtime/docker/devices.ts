@@ -36,7 +36,8 @@ const refusal = (what: string, version: string) =>
     `this Docker Engine cannot apply ${what}: use runtime containerd, or at least Docker ${version}`,
   );
 
-function beyondTheApi({ nodes, mounts, hooks }: CdiGrant): string | undefined {
+/** What of a grant is more than device nodes and bind mounts; undefined if nothing is. */
+export function beyondTheApi({ nodes, mounts, hooks }: CdiGrant): string | undefined {
   if (hooks[0]) return `the ${hooks[0].stage} hook`;
   for (const { destination, type, options } of mounts) {
     const isBind = type === 'bind' || options.includes('bind') || options.includes('rbind');
@@ -57,7 +58,7 @@ const deviceOf = ({ hostPath, containerPath, permissions }: DeviceNode) => ({
   CgroupPermissions: permissions,
 });
 
-const bindOf = ({ source, destination, options }: OciMount): Mount => ({
+export const bindOf = ({ source, destination, options }: OciMount): Mount => ({
   hostPath: source,
   containerPath: destination,
   readOnly: options.includes('ro'),

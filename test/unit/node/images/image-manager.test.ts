@@ -150,9 +150,10 @@ describe('images of peers', () => {
     test: (peers: HttpPeerImages) => Promise<void>,
     image = 'docker.io/library/web:1',
     platform = 'linux/amd64',
+    cannotBeSaved = false,
   ): Promise<void> {
     const peer = setup();
-    Object.assign(peer.runtime.addImage(image), { platform });
+    Object.assign(peer.runtime.addImage(image), { platform, cannotBeSaved });
     const server = new ImageServer(peer.runtime, silentLogger);
     const http = createServer((request, response) => {
       if (!server.handle(request, response)) response.writeHead(404).end();
@@ -191,6 +192,14 @@ describe('images of peers', () => {
       },
       'docker.io/library/web:1',
       'linux/s390x',
+    ));
+
+  it("does not offer an image that the peer's runtime cannot export", () =>
+    withPeer(
+      async (peers) => assert.equal(await peers.find('docker.io/library/web:1'), undefined),
+      'docker.io/library/web:1',
+      'linux/amd64',
+      true,
     ));
 
   it('brings an image from a peer instead of a registry', () =>

@@ -12,11 +12,7 @@ import {
   MAX_CONTROL_BYTES,
   words,
 } from '../../../../../src/base/spdy/frames.js';
-import {
-  HeaderDecoder,
-  HeaderEncoder,
-  MAX_HEADER_BYTES,
-} from '../../../../../src/base/spdy/headers.js';
+import { HeaderDecoder, HeaderEncoder, MAX_HEADER_BYTES } from '../../../../../src/base/spdy/headers.js';
 import { MAX_STREAMS, serveSpdy } from '../../../../../src/node/kubelet/streaming/spdy/session.js';
 import type { SpdyStream } from '../../../../../src/node/kubelet/streaming/spdy/stream.js';
 import { SpdyClient, synStream } from './spdy-client.js';

@@ -1,0 +1,87 @@
+/** A private containerd with its CRI plugin, configured as docs/runtimes.md says, and agents' runtimes for it. */
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { createServer, type AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
+import { systemClock } from '../../../src/base/clock.js';
+import { silentLogger } from '../../../src/base/log.js';
+import { CriRuntime, type CriRuntimeOptions } from '../../../src/node/runtime/cri/cri-runtime.js';
+import type { PodNetwork } from '../../../src/node/runtime/runtime.js';
+import { startContainerd, type ContainerdHost } from '../../../src/testing/containerd-host.js';
+import { examineCri } from '../../../src/installation/cri.js';
+
+/** Only names addresses. They are multicast ones, to which the kernel refuses TCP without sending anything. */
+export class ListedNetwork implements PodNetwork {
+  readonly attached = new Map<string, readonly string[]>();
+  failure: Error | undefined;
+  private count = 0;
+
+  reserve(): Promise<readonly string[]> {
+    return Promise.reject(new Error('a CRI runtime has no sandbox without a network'));
+  }
+
+  attach(id: string): Promise<readonly string[]> {
+    if (this.failure) return Promise.reject(this.failure);
+    const ips = this.attached.get(id) ?? [`233.252.0.${++this.count}`, `ff0e::db8:0:${this.count}`];
+    this.attached.set(id, ips);
+    return Promise.resolve(ips);
+  }
+
+  detach(id: string): Promise<void> {
+    this.attached.delete(id);
+    return Promise.resolve();
+  }
+}
+
+export interface CriHost extends ContainerdHost {
+  /** containerd's own; it also holds `cni`, and the agent's `runtime`. */
+  readonly directory: string;
+  readonly network: ListedNetwork;
+  readonly options: CriRuntimeOptions;
+  make(change?: Partial<CriRuntimeOptions>): CriRuntime;
+  /** Resolves when the plugin answers, which is after containerd does. */
+  ready(): Promise<void>;
+}
+
+async function freePort(): Promise<number> {
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  return port;
+}
+
+/** The handler `wrapped` is runc behind a script that appends its arguments to the file `calls`. */
+export async function startCri(): Promise<CriHost | { readonly unavailable: string }> {
+  const imagePort = await freePort();
+  const host = await startContainerd(async (directory) => {
+    const wrapper = `#!/bin/sh\necho "$@" >>${directory}/calls\nexec runc "$@"\n`;
+    await writeFile(join(directory, 'wrapper'), wrapper, { mode: 0o755 });
+    return `sandbox_image = "127.0.0.1:${imagePort}/skein-pause:1"
+restrict_oom_score_adj = true
+netns_mounts_under_state_dir = true
+stats_collect_period = 1
+cni = { bin_dir = "${directory}/cni/bin", conf_dir = "${directory}/cni/conf" }
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes]
+runc = { runtime_type = "io.containerd.runc.v2" }
+wrapped = { runtime_type = "io.containerd.runc.v2", options = { BinaryName = "${directory}/wrapper" } }`;
+  });
+  if ('unavailable' in host) return host;
+  const directory = dirname(host.address);
+  const network = new ListedNetwork();
+  const endpoint = `unix://${host.address}`;
+  const options = { endpoint, stateDirectory: join(directory, 'runtime'), scope: 'test', imagePort };
+  const ready = async () => {
+    const untilMs = systemClock.monotonicMs() + 30_000;
+    for (;;) {
+      const { problem } = await examineCri(systemClock, endpoint);
+      if (problem === undefined) return;
+      if (systemClock.monotonicMs() > untilMs) throw new Error(problem);
+      await systemClock.sleep(50);
+    }
+  };
+  await ready();
+  const make = (change = {}) =>
+    new CriRuntime({ clock: systemClock, log: silentLogger, network }, { ...options, ...change });
+  return { ...host, directory, network, options, make, ready };
+}
