@@ -2,7 +2,7 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { groupResourceOf, NETWORKPOLICIES } from '../api/resource.js';
+import { groupResourceOf, LEASES, NETWORKPOLICIES } from '../api/resource.js';
 import type { Layer } from '../api/workers/protocol.js';
 import { stringifyJson } from '../base/json.js';
 import type { Service } from '../base/lifecycle.js';
@@ -19,6 +19,12 @@ const LAYERS = ['shared', 'own'] as const;
 const MAX_LINE_BYTES = 16 * 2 ** 20;
 const PIECE_LENGTH = 64 * 1024;
 const KEY = 'save';
+
+/** What restricts pods is saved at once: policies, and the shared Leases that fence a namespace. Own Leases are renewed all the time. */
+function delayOf(layer: Layer, resource: string): number {
+  if (resource === groupResourceOf(LEASES)) return layer === 'shared' ? 0 : DELAY_MS.shared;
+  return resource === groupResourceOf(NETWORKPOLICIES) ? 0 : DELAY_MS[layer];
+}
 
 function* piecesOf(puts: readonly Put[]): Generator<string> {
   let piece = '';
@@ -67,7 +73,7 @@ export class MirrorFiles implements Service {
     const { clock } = this.deps;
     if (!existsSync(this.pathOf('shared'))) this.dueMs.set('shared', 0);
     this.mirror.onChange = (layer, resource) => {
-      const delayMs = resource === groupResourceOf(NETWORKPOLICIES) ? 0 : DELAY_MS[layer];
+      const delayMs = delayOf(layer, resource);
       this.dueMs.set(layer, Math.min(this.dueMs.get(layer) ?? Infinity, clock.monotonicMs() + delayMs));
       this.controller.queue.addAfter(KEY, delayMs);
     };

@@ -4,6 +4,7 @@
  */
 import { ADDRESS_HOLDERS } from '../../api/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../api/cluster-ipv6.js';
+import { FENCED, FENCING_NAMESPACE } from '../../api/federation/fencing.js';
 import type { KubeObject } from '../../api/object.js';
 import { readyCondition } from '../../api/readiness.js';
 import {
@@ -11,6 +12,7 @@ import {
   CSIDRIVERS,
   ENDPOINTSLICES,
   groupResourceOf,
+  LEASES,
   NAMESPACES,
   NETWORKPOLICIES,
   NODES,
@@ -104,6 +106,9 @@ const isSharedMap = ({ metadata: { namespace, name } }: KubeObject) =>
   (namespace === IPV6_NAMESPACE && name === IPV6_NAME) ||
   (namespace === ADDRESS_HOLDERS.namespace && name === ADDRESS_HOLDERS.name);
 
+const isFence = ({ metadata: { namespace, labels } }: KubeObject) =>
+  namespace === FENCING_NAMESPACE && labels?.[FENCED] !== undefined;
+
 /** The namespaces whose pods some policy selects or lets through. */
 function policyNamespaces(reader: Pick<ObjectReader, 'list'>): Set<string> {
   const policies = reader.list(NETWORKPOLICIES.group, NETWORKPOLICIES.resource) as readonly NetworkPolicy[];
@@ -171,6 +176,7 @@ export class SharedObjects {
       [CSIDRIVERS, withoutBookkeeping],
       [RUNTIME_CLASSES, withoutBookkeeping],
       [CONFIGMAPS, (object) => (isSharedMap(object) ? withoutBookkeeping(object) : undefined)],
+      [LEASES, (object) => (isFence(object) ? { metadata: named(object) } : undefined)],
       [PODS, this.reducePod],
     ];
     return reductions.map(([of, reduce]) => {

@@ -4,6 +4,7 @@
  */
 import { asksForProvider, CLOUD_PROVIDER, INTERNAL_IPS } from '../../api/cloud-nodes.js';
 import { forbidden } from '../../api/errors.js';
+import { FENCING_NAMESPACE, PERMIT_REQUEST, permitLeaseName, PERMITS } from '../../api/federation/fencing.js';
 import { KUBELET_LABEL } from '../../api/node-kinds.js';
 import { LINK_ANNOTATION, LINK_NETWORKS_ANNOTATION } from '../../api/node-links.js';
 import type { KubeObject } from '../../api/object.js';
@@ -46,6 +47,7 @@ function changedKeys(next: object = {}, old: object = {}): string[] {
 }
 
 interface Changeable {
+  readonly labels?: readonly string[];
   readonly annotations?: readonly string[];
   readonly spec?: readonly string[];
   readonly finalizers?: boolean;
@@ -58,7 +60,7 @@ function onlyChanges({ object, oldObject }: AdmissionAttributes, may: Changeable
   const specOf = (one: KubeObject) => (one as { spec?: object }).spec;
   const isReleased = may.finalizers === true && (next.finalizers ?? []).every((one) => old.finalizers?.includes(one));
   const [field] = [
-    ...changedKeys(next.labels, old.labels),
+    ...changedKeys(next.labels, old.labels).filter((key) => !may.labels?.includes(key)),
     ...changedKeys(next.annotations, old.annotations).filter((key) => !may.annotations?.includes(key)),
     ...changedKeys(specOf(object), specOf(oldObject)).filter((key) => !may.spec?.includes(key)),
     ...(semanticEqual(next.ownerReferences, old.ownerReferences) ? [] : ['ownerReferences']),
@@ -165,7 +167,9 @@ const checkVolume: Check = (attributes, { name: node }, lookups) => {
     Object.keys(spec).every((field) => VOLUME_FIELDS.has(field)) &&
     Object.keys(spec.csi).every((field) => CSI_FIELDS.has(field)) &&
     metadata.finalizers?.includes(DATA_FINALIZER) === true;
-  return isAsked && isOwn ? undefined : 'may only create the volume of a claim that was assigned to it';
+  if (!isAsked || !isOwn) return 'may only create the volume of a claim that was assigned to it';
+  const blank = { metadata: { finalizers: metadata.finalizers }, spec } as KubeObject;
+  return onlyChanges({ ...attributes, oldObject: blank }, { annotations: [ANNOTATION.provisionedBy, COPIES] });
 };
 
 /** It hands a claim back when it has no room. */
@@ -185,10 +189,21 @@ function usesVolume(node: string, volume: PersistentVolume, lookups: AdmissionLo
   return pods.some((pod) => pod.spec?.nodeName === node && claimNamesOf(pod).includes(name));
 }
 
-const checkLease: Check = ({ operation, namespace, object, oldObject }, { name: node }, lookups) => {
+const isPermitLease = ({ namespace, object }: AdmissionAttributes, node: string) =>
+  namespace === FENCING_NAMESPACE && object?.metadata.name === permitLeaseName(node);
+
+const checkLease: Check = (attributes, { name: node }, lookups) => {
+  const { operation, namespace, object, oldObject } = attributes;
+  if (isPermitLease(attributes, node)) {
+    const may = { labels: [PERMITS], annotations: [PERMIT_REQUEST], spec: ['holderIdentity'] };
+    return onlyChanges({ ...attributes, oldObject: oldObject ?? { metadata: {} } }, may);
+  }
   const name = volumeOfLease(namespace, object?.metadata.name);
   // NodeRestriction decides about all others.
   if (name === undefined) return undefined;
+  // Controllers find other Leases of this namespace by their labels.
+  const [label] = changedKeys(object?.metadata.labels, oldObject?.metadata.labels);
+  if (label !== undefined) return `may not change ${label}`;
   const holder = (object as Lease).spec?.holderIdentity;
   if (holder && holder !== node && holder !== (oldObject as Lease | undefined)?.spec?.holderIdentity)
     return 'may not give a volume to another node';
@@ -222,8 +237,10 @@ const CHECKS: ReadonlyMap<string, Check> = new Map([
 /** Writes that NodeRestriction would refuse, and leaves to this plugin. */
 export function isLeftToWorkerRestriction(attributes: AdmissionAttributes): boolean {
   const { user, operation, resource, subresource, namespace, object } = attributes;
-  if (!workerOf(user)) return false;
-  if (resource === 'leases') return volumeOfLease(namespace, object?.metadata.name) !== undefined;
+  const worker = workerOf(user);
+  if (!worker) return false;
+  if (resource === 'leases')
+    return isPermitLease(attributes, worker.name) || volumeOfLease(namespace, object?.metadata.name) !== undefined;
   return resource === 'persistentvolumeclaims' && subresource === '' && operation === 'UPDATE';
 }
 

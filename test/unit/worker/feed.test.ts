@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { FeedHub } from '../../../src/admin/workers/feed-hub.js';
+import { FENCED } from '../../../src/api/federation/fencing.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import {
   ENDPOINTSLICES,
   INGRESSES,
+  LEASES,
   NETWORKPOLICIES,
   NODES,
   PODS,
@@ -99,6 +101,16 @@ describe("a worker's feed", () => {
       await flush();
       assert.deepEqual(names('secrets'), wanted);
     }
+  });
+
+  it('has the Leases that fence a namespace, and its own permits', async () => {
+    connect();
+    for (const name of ['fence-w1', 'fence-w2', 'protection-shop', 'protection-blog']) {
+      const labels = name === 'protection-shop' ? { [FENCED]: 'shop' } : {};
+      await cluster.create(LEASES, name, { metadata: { namespace: 'kube-system', name, labels } });
+    }
+    await flush();
+    assert.deepEqual(names('leases.coordination.k8s.io'), ['fence-w1', 'protection-shop']);
   });
 
   it('sends after a break only what differs, and drops what was deleted meanwhile', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
 import { isForbidden } from '../../../src/api/errors.js';
+import { FENCED, PERMIT_ANSWER, PERMIT_REQUEST, PERMITS } from '../../../src/api/federation/fencing.js';
 import {
   LEASES,
   NODES,
@@ -16,6 +17,7 @@ import { INGRESS_LABEL, isWorkerNode, WORKER_ID, workerIdOf, workerUser } from '
 import type { WorkerName } from '../../../src/api/workers/nodes.js';
 import { transferOf } from '../../../src/security/authz/worker/kubelet-paths.js';
 import { newWorkerKey, publicKeyOf } from '../../../src/worker/identity.js';
+import { registry } from '../control/apiserver/setup.js';
 import { clusterWithWorkers, mounting, type WorkerCluster } from './setup.js';
 
 describe('a worker', () => {
@@ -107,6 +109,31 @@ describe('a worker', () => {
     );
   });
 
+  it('has only these rights to what is not its own', async () => {
+    await cluster.runPod('any', 'w2', {}, 'other');
+    const verbs = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete', 'deletecollection'];
+    const rights = registry.all().flatMap(({ group, resource, namespaced }) => {
+      const kind = group === '' ? resource : `${resource}.${group}`;
+      const allowed = verbs.filter((verb) => may(cluster.w1, verb, `${kind} ${namespaced ? 'other' : ''}/any`));
+      return allowed.length > 0 ? [`${resource}: ${allowed.join(' ')}`] : [];
+    });
+    assert.deepEqual(rights.toSorted(), [
+      'csidrivers: get list',
+      'csinodes: create',
+      'endpoints: get',
+      'events: create update patch',
+      'events: create update patch',
+      'leases: create',
+      'localsubjectaccessreviews: create',
+      'persistentvolumes: create',
+      'resourceslices: create',
+      'runtimeclasses: get list',
+      'services: get list',
+      'subjectaccessreviews: create',
+      'tokenreviews: create',
+    ]);
+  });
+
   it('has no way to outlive its removal', async () => {
     const { w1, client } = cluster;
     assert.ok(may(w1, 'list', 'services /') && !may(w1, 'watch', 'services /'));
@@ -140,6 +167,23 @@ describe('a worker', () => {
         .patch(PODS, 'default', 'a', 'merge', { status: { podIP: ip, podIPs: [{ ip }] } }, { subresource: 'status' });
     await assert.rejects(report('10.244.2.5'), isForbidden);
     await report('10.244.1.5');
+  });
+
+  it('asks for permits in its own Lease, and can neither answer nor fence a namespace', async () => {
+    const own = cluster.as(cluster.w1);
+    const request = { labels: { [PERMITS]: '' }, annotations: { [PERMIT_REQUEST]: '{}' } };
+    const create = (name: string, metadata: object) =>
+      own.create<Lease>(LEASES, {
+        metadata: { namespace: 'kube-system', name, ...metadata },
+        spec: { holderIdentity: 'w1' },
+      });
+    await assert.rejects(create('fence-w2', request), isForbidden);
+    await assert.rejects(create('fence-w1', { labels: { [FENCED]: 'default' } }), isForbidden);
+    await create('fence-w1', request);
+    const answer = { metadata: { annotations: { [PERMIT_ANSWER]: '{}' } } };
+    await assert.rejects(own.patch(LEASES, 'kube-system', 'fence-w1', 'merge', answer), isForbidden);
+    const mayPatch = (name: string) => may(cluster.w1, 'patch', `leases.coordination.k8s.io kube-system/${name}`);
+    assert.deepEqual(['fence-w1', 'fence-w2', 'protection-default'].map(mayPatch), [true, false, false]);
   });
 
   describe('with a claim assigned to it', () => {
@@ -177,6 +221,8 @@ describe('a worker', () => {
           isForbidden,
         );
       }
+      const labeled = { ...volume, metadata: { ...volume.metadata, labels: { tier: 'gold' } } };
+      await assert.rejects(own.create(PERSISTENTVOLUMES, labeled), isForbidden);
       await assert.rejects(cluster.as(cluster.w2).create(PERSISTENTVOLUMES, volume), isForbidden);
       await own.create(PERSISTENTVOLUMES, volume);
       await own.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata: { annotations: { [COPIES]: 'peer,w1' } } });
@@ -196,6 +242,8 @@ describe('a worker', () => {
       await assert.rejects(take(w2), isForbidden);
       await assert.rejects(take(w1, 'skein-scheduler'), isForbidden);
       await take(w1);
+      const fence = { metadata: { labels: { [FENCED]: 'default' } } };
+      await assert.rejects(cluster.as(w1).patch(LEASES, 'kube-system', `volume-${name}`, 'merge', fence), isForbidden);
       const rights = (worker: WorkerName) => [
         may(worker, 'update', `leases.coordination.k8s.io kube-system/volume-${name}`),
         may(worker, 'patch', `persistentvolumes ${name}`),

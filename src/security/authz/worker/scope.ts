@@ -2,6 +2,7 @@
  * The objects that are a worker's own: its pods, what they refer to, and the volumes on its machine. The feed sends exactly these, and
  * the authorizer decides by them. An object that is referred to but absent is in the scope too, so that its arrival is noticed.
  */
+import { FENCING_NAMESPACE, permitLeaseName } from '../../../api/federation/fencing.js';
 import type { KubeObject } from '../../../api/object.js';
 import {
   CONFIGMAPS,
@@ -52,6 +53,7 @@ export class WorkerScope {
   ) {
     const { assignments } = from;
     this.add(NODES, '', node);
+    this.add(LEASES, FENCING_NAMESPACE, permitLeaseName(node));
     const pods = [...from.pods.podsOn(node)] as Pod[];
     for (const pod of pods) this.addReferences(pod);
     for (const { metadata } of assignments.of(PERSISTENTVOLUMES, node)) {

@@ -15,7 +15,7 @@ import {
   type AuthorizationDecision,
   type Authorizer,
 } from '../authorizer.js';
-import { homesOfSnapshot, volumeOfLease } from './assignments.js';
+import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE } from './assignments.js';
 import { WorkerScope, type ScopeSources } from './scope.js';
 import { TRANSFER_GROUP } from './kubelet-paths.js';
 
@@ -55,7 +55,16 @@ export class WorkerAuthorizer implements Authorizer {
     if (attributes.path !== undefined) return allowIf(attributes.path === WORKER_CERTIFICATES_PATH);
     // A watch would go on after the worker is removed.
     if (attributes.verb === 'watch') return deny('a worker follows its feed');
+    // Admission would refuse the write, but a patch is applied before that, and its errors tell what the object holds.
+    if (this.isOfAnotherNode(attributes, name)) return deny(`it is not of the worker ${name}`);
     return this.resource(attributes, name);
+  }
+
+  private isOfAnotherNode({ group, resource, namespace, name }: AuthorizationAttributes, node: string): boolean {
+    if (group !== '' || name === '') return false;
+    if (resource === 'nodes') return name !== node;
+    const pod = resource === 'pods' ? this.sources.lookup.get({ group, resource, namespace, name }) : undefined;
+    return pod !== undefined && (pod as Pod).spec?.nodeName !== node;
   }
 
   private resource(attributes: AuthorizationAttributes, node: string): AuthorizationDecision {
@@ -83,9 +92,7 @@ export class WorkerAuthorizer implements Authorizer {
       }
       case 'leases.coordination.k8s.io':
         if (verb === 'create') return ALLOW;
-        return allowIf(
-          (verb === 'get' || CHANGES.has(verb)) && volumeOfLease(namespace, name) !== undefined && isInScope(),
-        );
+        return allowIf((verb === 'get' || CHANGES.has(verb)) && namespace === VOLUME_LEASE_NAMESPACE && isInScope());
       case 'volumesnapshots.snapshot.storage.k8s.io':
         return allowIf(verb === 'get' && isInScope());
       case 'volumesnapshotcontents.snapshot.storage.k8s.io':
