@@ -123,12 +123,13 @@ describe('a worker beside three peers', function () {
     await until('a peer has a copy', async () => (await copiesOf('shared')).length > 1);
     const host = Number((await copiesOf('shared')).find((name) => name !== 'h4')?.slice(1));
     await call('DELETE', `${PODS}/writer`);
+    // No other peer takes the copy meanwhile.
+    const others = [1, 2, 3].filter((one) => one !== host).map((one) => `h${one}`);
+    await kubectl('cordon', ...others);
     await mount('moved', 'shared', host);
     await until('the worker has lost its copy', async () => !(await copiesOf('shared')).includes('h4'));
     await inPod('moved', 'echo second >>/data/file');
     await kubectl('label', 'node', 'h4', 'worker.skein.dev/volume-copies=true');
-    const others = [1, 2, 3].filter((one) => one !== host).map((one) => `h${one}`);
-    await kubectl('cordon', ...others);
     await until('the worker has a copy', async () => (await copiesOf('shared')).includes('h4'));
     await call('DELETE', `${PODS}/moved`);
     await mount('back', 'shared', WORKER);

@@ -2,6 +2,7 @@
 import type { Node } from '../../../api/types/core-v1.js';
 import { zoneOf } from '../../../api/node-links.js';
 import { isReady, readyCondition } from '../../../api/readiness.js';
+import { takesVolumeCopies } from '../../../api/workers/nodes.js';
 
 export interface CopyPlan {
   /** Machines to send to now: all that live, and new ones in place of those given up. */
@@ -43,14 +44,15 @@ export function planCopies(
   nowMs: number,
 ): CopyPlan {
   const byName = new Map(nodes.map((node) => [node.metadata.name ?? '', node]));
-  const others = homes.filter((home) => home !== self && byName.has(home));
+  // A worker that the volume's pod has left gets nothing that is written afterwards.
+  const others = homes.filter((home) => home !== self && byName.has(home) && takesVolumeCopies(byName.get(home)));
   const living = others.filter((home) => isReady(byName.get(home)));
   const givenUp = others.filter(
     (home) => refusals.lasting.includes(home) || isNotReadyFor(byName.get(home), REPLACE_MS, nowMs),
   );
   const kept = others.filter((home) => !givenUp.includes(home));
   const free = nodes
-    .filter((node) => isReady(node) && !node.spec?.unschedulable && isAllowed(node))
+    .filter((node) => isReady(node) && !node.spec?.unschedulable && takesVolumeCopies(node) && isAllowed(node))
     .map(({ metadata: { name = '' } }) => name)
     .filter((name) => name !== self && !homes.includes(name))
     .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || (a < b ? -1 : 1));

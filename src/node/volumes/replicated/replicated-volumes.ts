@@ -27,7 +27,7 @@ import { fetchFrom, ONLY, Refused, sendTo, type NodeRequest, type Receiver } fro
 import { volumeUsers } from './volume-users.js';
 import { WriteLeases } from './write-leases.js';
 import { poolWriters } from './writers.js';
-import { takesVolumeCopies, workerIdOf } from '../../../api/workers/nodes.js';
+import { workerIdOf } from '../../../api/workers/nodes.js';
 
 export interface ReplicatedVolumesDeps {
   readonly client: Client;
@@ -126,7 +126,6 @@ export class ReplicatedVolumes implements Receiver {
         leases: this.leases,
         snapshots: () => this.snapshots(),
         allowsCopy: (volume, { metadata }) => {
-          if (!takesVolumeCopies({ metadata })) return false;
           const storageClass = classes.get('', classOfVolume(volume));
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
         },

@@ -43,6 +43,15 @@ describe('where copies of a volume go', () => {
     assert.deepEqual(planCopies(wanted, THREE, NOW).targets, ['c']);
   });
 
+  it('is a worker only with its label, also if the volume was written there before', () => {
+    const worker = (labels: object): Node => ({ ...node('b'), metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker', ...labels } } });
+    for (const homes of [['a'], ['a', 'b']]) {
+      const without = plan(homes, [node('a'), worker({}), node('c')]);
+      assert.deepEqual([without.targets, copiesAfter(without, [])], [['c'], []]);
+      assert.deepEqual(plan(homes, [node('a'), worker({ 'worker.skein.dev/volume-copies': 'true' }), node('c')]).targets, ['b']);
+    }
+  });
+
   it('is not elsewhere at once when a machine with a copy is away, but after a while', () => {
     const away = (forMs: number) => plan(['a', 'b'], [node('a'), node('b', false, forMs), node('c')]);
     assert.deepEqual([away(1_000).targets, copiesAfter(away(1_000), [])], [[], ['b']]);
