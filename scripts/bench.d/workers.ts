@@ -1,18 +1,17 @@
 /**
  * Three peers carry many simulated workers over the real protocol, and one real worker shows what a cluster of that size costs it.
- * `SKEIN_BENCH_WORKERS` and `SKEIN_BENCH_PODS` give the size.
+ * The lab has no way out, since nodes probe the made-up addresses of the simulated ones. `SKEIN_BENCH_WORKERS` and `SKEIN_BENCH_PODS` give the size.
  */
 import { spawn } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import type { Agent } from '../../test/e2e/harness/agent.js';
 import type { Api, Json } from '../../test/e2e/harness/api.js';
-import { localAgents, startTogether, type LocalAgent } from '../../test/e2e/harness/local-agent.js';
-import { commandLine, MAIN } from '../../test/e2e/harness/program.js';
+import { Cluster } from '../../test/e2e/harness/cluster.js';
+import { Sites, webPod } from '../../test/e2e/harness/sites.js';
 import { eventually } from '../../test/e2e/harness/wait.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
+import { compiled } from './compiled.js';
 import { cpuMsOf, usageOf } from './process-usage.js';
 
 const WORKERS = Number(process.env['SKEIN_BENCH_WORKERS'] ?? 1_000);
@@ -20,15 +19,25 @@ const PODS = Number(process.env['SKEIN_BENCH_PODS'] ?? 30 * WORKERS);
 const WORKERS_PER_PROCESS = 250;
 /** Each Deployment has a Service. */
 const PODS_PER_DEPLOYMENT = 100;
+const REAL_PODS = 10;
+/** The peers run no pods, so that the machine is left to the control plane and the real worker. */
+const PEER_FLAGS = ['--runtime', 'fake', '--proxy-mode', 'none'];
 const LIMIT_MS = 40 * 60_000;
+/** For the last Events and endpoints to be written. */
+const SETTLE_MS = 10_000;
 const DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments';
-const HOLLOW = fileURLToPath(new URL('hollow-workers.ts', import.meta.url));
 
-function startHollowWorkers(context: Context, token: string): void {
+function startHollowWorkers(context: Context, { lab }: Cluster, hollow: string, token: string): void {
   for (let first = 0; first < WORKERS; first += WORKERS_PER_PROCESS) {
     const count = Math.min(WORKERS_PER_PROCESS, WORKERS - first);
-    const [program, ...args] = commandLine(HOLLOW, token, String(first + 1), String(count));
-    const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+    const { program, args, env } = lab.commandOn(1, [
+      process.execPath,
+      hollow,
+      token,
+      String(first + 1),
+      String(count),
+    ]);
+    const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] });
     context.defer(() => Promise.resolve(child.kill('SIGKILL')));
   }
 }
@@ -48,15 +57,18 @@ async function deploy(api: Api): Promise<void> {
   }
 }
 
-/** The API ports of the peers that a worker has used, by its log. */
-async function connectionsOf(worker: LocalAgent): Promise<number[]> {
-  return [...(await worker.log).matchAll(/connected to a peer.*:(\d+)/g)].map(([, port]) => Number(port));
+/** The addresses of the peers that a worker has used, by its log. */
+async function connectionsOf({ logFile }: Agent): Promise<string[]> {
+  return [...(await readFile(logFile, 'utf8')).matchAll(/connected to a peer server=([\d.]+):/g)].map(
+    ([, host = '']) => host,
+  );
 }
 
 /** Freezes the worker's peer, as a power cut would: its connections stay open. */
-async function switchMs(worker: LocalAgent, peers: readonly LocalAgent[]): Promise<number> {
+async function switchMs({ lab }: Cluster, worker: Agent, peers: readonly Agent[]): Promise<number> {
+  const addresses = await Promise.all(peers.map(({ host }) => lab.run('address', host)));
   const before = await connectionsOf(worker);
-  const { pid = 0 } = peers.find(({ ports }) => ports[0] === before.at(-1)) ?? {};
+  const { pid = 0 } = peers[addresses.indexOf(before.at(-1) ?? '')] ?? {};
   if (pid === 0) throw new Error("the worker's peer is not known");
   process.kill(pid, 'SIGSTOP');
   try {
@@ -67,27 +79,43 @@ async function switchMs(worker: LocalAgent, peers: readonly LocalAgent[]): Promi
   }
 }
 
+async function startPeers(cluster: Cluster, [first, ...others]: readonly [Agent, ...Agent[]]): Promise<void> {
+  await first.start(...PEER_FLAGS);
+  await cluster.ready(1);
+  const token = await first.createToken();
+  await Promise.all(others.map((peer) => peer.start(...PEER_FLAGS, '--join', token)));
+  await cluster.allReady();
+}
+
 async function run(context: Context): Promise<Figure[]> {
-  const folder = await mkdtemp(join(tmpdir(), 'skein-bench-workers-'));
-  context.defer(() => rm(folder, { recursive: true, force: true }));
-  const agents = await localAgents(4, folder, 'machine');
-  context.defer(() => Promise.all(agents.map((agent) => agent.kill())));
-  const [worker, ...peers] = agents as [LocalAgent, LocalAgent, ...LocalAgent[]];
-  await startTogether(MAIN, peers);
-  const api = await peers[0].open();
-  const token = await peers[0].skein(MAIN, 'token', 'create', '--worker');
+  const cluster = new Cluster();
+  context.defer(() => cluster.forgetLogs());
+  context.defer(() => cluster.close());
+  await cluster.openHosts(4, 'public:1,2,3,4');
+  const [peers, worker] = [[cluster.agent(1), cluster.agent(2), cluster.agent(3)] as const, cluster.agent(4)];
+  await startPeers(cluster, peers);
+  const api = await cluster.api(1);
+  const token = await peers[0].createToken('--worker');
   const readyWorkers = async () =>
     (await api.get('/skein/v1/status')).workers.filter(({ ready }: Json) => ready).length;
   const seconds = async (what: string, probe: () => Promise<boolean>) => {
     context.log(what);
     return round((await eventually(what, LIMIT_MS, probe, 2_000)).tookMs / 1000, 1);
   };
-  await worker.start(MAIN, '--join', token);
+  await worker.start('--join', token);
   await seconds('a real worker joins', async () => (await readyWorkers()) === 1);
+  const sites = new Sites(cluster);
+  await Promise.all(
+    Array.from({ length: REAL_PODS }, (_, at) => sites.run(webPod(`real-${at}`, worker.host), LIMIT_MS)),
+  );
   const alone = await usageOf(worker.pid);
 
-  startHollowWorkers(context, token);
+  const pids = peers.map(({ pid }) => pid);
+  const hollow = await compiled('hollow-workers');
+  const cpuAtStart = await cpuMsOf(pids);
+  startHollowWorkers(context, cluster, hollow, token);
   const joined = await seconds(`${WORKERS} workers join`, async () => (await readyWorkers()) === WORKERS + 1);
+  const cpuJoined = await cpuMsOf(pids);
   const [running] = await Promise.all([
     seconds(`${PODS} pods start`, async () => {
       const deployments = await api.list(DEPLOYMENTS);
@@ -95,7 +123,8 @@ async function run(context: Context): Promise<Figure[]> {
     }),
     deploy(api),
   ]);
-  const pids = peers.map(({ pid }) => pid);
+  const cpuRunning = await cpuMsOf(pids);
+  await sleep(SETTLE_MS);
   const cpuBefore = await cpuMsOf(pids);
   await sleep(context.seconds * 1000);
   const cpuPercent = ((await cpuMsOf(pids)) - cpuBefore) / (context.seconds * 10) / pids.length;
@@ -112,20 +141,22 @@ async function run(context: Context): Promise<Figure[]> {
   return [
     figure(`${WORKERS} workers have joined`, joined, 's'),
     figure(`${PODS} pods are ready on them`, running, 's'),
+    figure('CPU time of the three peers for a join', round((cpuJoined - cpuAtStart) / WORKERS), 'ms'),
+    figure('the same for a pod', round((cpuRunning - cpuJoined) / PODS, 1), 'ms'),
     figure('workers that are not ready afterwards', WORKERS + 1 - (await readyWorkers()), '', 0),
     figure("a peer's CPU at rest", round(cpuPercent, 1), '%'),
     figure("a peer's memory", round(peerMiB), 'MiB'),
-    figure("a worker's memory in an empty cluster", round(alone.rssMiB), 'MiB', 100),
-    figure("a worker's memory in this cluster", mibOf('VmRSS'), 'MiB', 100),
+    figure(`a worker's memory with ${REAL_PODS} pods, alone with the peers`, round(alone.rssMiB), 'MiB', 100),
+    figure('the same in this cluster', mibOf('VmRSS'), 'MiB', 100),
     figure('of that, not the code of Node.js', mibOf('RssAnon'), 'MiB'),
-    figure('a worker leaves a frozen peer for another', await switchMs(worker, peers), 'ms', 2_000),
+    figure('a worker leaves a frozen peer for another', await switchMs(cluster, worker, peers), 'ms', 2_000),
   ];
 }
 
 export const workers: Bench = {
   name: 'workers',
   about: `3 peers with ${WORKERS} simulated workers and ${PODS} pods over HTTPS, and the memory of a real worker among them`,
-  hosts: false,
+  hosts: true,
   limitSeconds: 3_600,
   run,
 };

@@ -44,11 +44,17 @@ describe('where copies of a volume go', () => {
   });
 
   it('is a worker only with its label, also if the volume was written there before', () => {
-    const worker = (labels: object): Node => ({ ...node('b'), metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker', ...labels } } });
+    const worker = (labels: object): Node => ({
+      ...node('b'),
+      metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker', ...labels } },
+    });
     for (const homes of [['a'], ['a', 'b']]) {
       const without = plan(homes, [node('a'), worker({}), node('c')]);
       assert.deepEqual([without.targets, copiesAfter(without, [])], [['c'], []]);
-      assert.deepEqual(plan(homes, [node('a'), worker({ 'worker.skein.dev/volume-copies': 'true' }), node('c')]).targets, ['b']);
+      assert.deepEqual(
+        plan(homes, [node('a'), worker({ 'worker.skein.dev/volume-copies': 'true' }), node('c')]).targets,
+        ['b'],
+      );
     }
   });
 
