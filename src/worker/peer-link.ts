@@ -136,7 +136,8 @@ export class PeerLink implements Service {
       return this.lookIn(SILENT_MS - (nowMs - this.current.heardMs));
     }
     if (this.round.length === 0) {
-      if (++this.rounds % 100 === 4) log.warn('no peer is reachable; pods keep running', { last: this.problem });
+      if (++this.rounds % 100 === 4)
+        log.warn('no peer is reachable; pods keep running', { last: this.problem ?? 'no answer' });
       this.round = this.order();
     }
     const server = this.round.shift();

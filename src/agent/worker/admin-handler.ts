@@ -27,7 +27,14 @@ async function tokenIn(request: IncomingMessage): Promise<string> {
   return text;
 }
 
-export function workerAdminHandler({ upgrades, promote }: WorkerAdminDeps): ExtraHandler {
+export interface WorkerAdmin {
+  readonly handler: ExtraHandler;
+  /** Resolves when the requests under way are answered. Both kinds end the agent, which must wait for that. */
+  answered(): Promise<unknown>;
+}
+
+export function createWorkerAdmin({ upgrades, promote }: WorkerAdminDeps): WorkerAdmin {
+  const open = new Set<Promise<unknown>>();
   async function answer(request: IncomingMessage, { pathname, searchParams }: URL): Promise<object> {
     if (certificateUser(request)?.groups.includes(MASTERS_GROUP) !== true)
       throw new ApiError(403, 'Forbidden', "this path requires an administrator's certificate");
@@ -40,9 +47,13 @@ export function workerAdminHandler({ upgrades, promote }: WorkerAdminDeps): Extr
     await promote(await tokenIn(request));
     return { role: 'peer' };
   }
-  return (request, response) => {
+  const handler: ExtraHandler = (request, response) => {
     const url = new URL(request.url ?? '/', 'https://node');
     if (url.pathname !== UPGRADE_PATH && url.pathname !== ROLE_PATH) return false;
+    const closed: Promise<unknown> = new Promise((resolve) => response.once('close', resolve)).then(() =>
+      open.delete(closed),
+    );
+    open.add(closed);
     const send = (code: number, body: object) =>
       void response.writeHead(code, { 'Content-Type': 'application/json' }).end(JSON.stringify(body));
     answer(request, url).then(
@@ -54,4 +65,5 @@ export function workerAdminHandler({ upgrades, promote }: WorkerAdminDeps): Extr
     );
     return true;
   };
+  return { handler, answered: () => Promise.all(open) };
 }

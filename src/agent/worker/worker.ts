@@ -40,15 +40,15 @@ import { preparePromotion, RoleChange } from '../role.js';
 import type { RunOptions } from '../run-options.js';
 import { plainStartError, surviveUncaughtErrors } from '../start-errors.js';
 import { delegatedAccess } from './access.js';
-import { workerAdminHandler } from './admin-handler.js';
+import { createWorkerAdmin } from './admin-handler.js';
 import { createWorkerImages } from './images.js';
 import { createWorkerNetwork } from './network.js';
 import { WORKER_DIRECTORY } from '../../security/ca/has-identity.js';
 
 /** How long a start waits for a peer before it goes by what is on disk: its pods may have been moved meanwhile. */
 const PATIENCE_MS = 5_000;
-/** For the answer to leave before the agent ends. */
-const ANSWER_MS = 500;
+/** How long the agent waits at its end for the answer to an upgrade or promotion. */
+const ANSWER_MS = 3_000;
 
 type Ending = 'stopped' | 'removed' | 'promoted';
 
@@ -104,12 +104,12 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   const network = createWorkerNetwork({ config, listenHost, address, session, links, onPeers });
   const registry = createWorkerImages(deps, config, () => link.client.connection);
   const ipv6 = new ClusterIpv6Setting(deps, { prefix: undefined, clusterId });
-  const admin = workerAdminHandler({
+  const admin = createWorkerAdmin({
     upgrades: new Upgrades({ serverOf: (name) => network.sites.servers.kubelet(name) }),
     async promote(token) {
       if (!isPeerToken(token)) throw badRequest('this is not a join token for a peer');
       await preparePromotion(dataDir, token);
-      clock.timer(ANSWER_MS, () => ended.resolve('promoted'));
+      ended.resolve('promoted');
     },
   });
   const settings = (ingress: boolean): NodeSettings => ({
@@ -125,7 +125,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
     certificates: session.credentials,
     isCurrent: () => !mirror.isCatchingUp,
     registry,
-    handlers: [admin],
+    handlers: [admin.handler],
     access: delegatedAccess(client),
     isWorker: true,
   });
@@ -161,6 +161,9 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
       ending = await Promise.race([ended.promise, ...told]);
     }
   } finally {
+    const late = deferred();
+    const cancel = clock.timer(ANSWER_MS, () => late.resolve());
+    await Promise.race([admin.answered(), late.promise]).finally(cancel);
     for (const service of running.toReversed()) await service.stop();
     log.info('stopped');
   }

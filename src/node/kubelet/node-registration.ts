@@ -60,6 +60,8 @@ export class NodeRegistration implements Service {
   private cancel: Cancel | undefined;
   private running: Promise<void> | undefined;
   private cancelRetry: Cancel | undefined;
+  /** Of the last write, if it failed. It is logged once: a worker may be without a peer for days. */
+  private problem: string | undefined;
   private again = false;
   private stopped = false;
 
@@ -107,9 +109,13 @@ export class NodeRegistration implements Service {
       this.again = true;
       return;
     }
+    this.cancelRetry?.();
     this.running = this.sync()
+      .then(() => void (this.problem = undefined))
       .catch((error: unknown) => {
-        this.deps.log.warn('node status not written', { error: errorText(error) });
+        if (this.problem !== errorText(error))
+          this.deps.log.warn('node status not written', { error: errorText(error) });
+        this.problem = errorText(error);
         this.cancelRetry = this.deps.clock.timer(RETRY_MS, () => this.refresh());
       })
       .finally(() => {

@@ -43,6 +43,8 @@ interface Job {
   wanted: PodStatus | undefined;
   cancel: Cancel | undefined;
   running: Promise<void> | undefined;
+  /** Why the last write failed. Each reason is logged once. */
+  problem?: string;
 }
 
 export class StatusWriter {
@@ -145,7 +147,10 @@ export class StatusWriter {
         await this.write(state, status);
       } catch (error) {
         const { namespace, name } = identityOf(state.pod);
-        log.warn('pod status not written, trying again', { pod: `${namespace}/${name}`, error: errorText(error) });
+        const problem = errorText(error);
+        if (problem !== job.problem)
+          log.warn('pod status not written, trying again', { pod: `${namespace}/${name}`, error: problem });
+        job.problem = problem;
         job.wanted ??= status;
         job.running = undefined;
         job.cancel = clock.timer(RETRY_MS, () => this.begin(state, job));

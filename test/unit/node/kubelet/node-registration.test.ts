@@ -62,6 +62,29 @@ describe('the registration of a node', () => {
     }
   });
 
+  it('tries about once a second however long the API is away, and says so once', async () => {
+    let [tries, warnings] = [0, 0];
+    const get = () => {
+      tries++;
+      return Promise.reject(new Error('no peer is reachable'));
+    };
+    const away = new NodeRegistration(
+      {
+        client: Object.assign(Object.create(client) as MemoryClient, { get }),
+        clock,
+        machine,
+        runtime,
+        log: { ...silentLogger, warn: () => void warnings++ },
+      },
+      { nodeName: 'b', addresses: ['192.0.2.2'], kubeletVersion: 'v1', kubeletPort: 10_250 },
+    );
+    await away.start();
+    await turn(100_000);
+    await away.stop();
+    assert.ok(tries > 50 && tries <= 112, `${tries} tries`);
+    assert.equal(warnings, 1);
+  });
+
   it('makes a Lease that goes with the Node, and writes it no more', async () => {
     await turn(20_000);
     const [lease, ...more] = leases();
