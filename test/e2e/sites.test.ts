@@ -4,7 +4,6 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
-import { must } from './harness/command.js';
 import { defaultKubectl } from './harness/kubectl.js';
 import { THREE_SITES } from './harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, WEB_PORT, webPod } from './harness/sites.js';
@@ -108,13 +107,7 @@ describe('a server and two homes', function () {
   });
 
   it('fetch an image from the other home, and reach a host-network pod there', async () => {
-    await lab.docker(3, 'tag', 'busybox:skein', 'only-at-home:1');
-    if (lab.runtime === 'cri') {
-      const archive = `${lab.dataDir(3)}.tar`;
-      await lab.docker(3, 'save', '-o', archive, 'only-at-home:1');
-      const { program, args, env } = cluster.agent(3).skein('image', 'import', archive, '--data-dir', lab.dataDir(3));
-      await must(program, args, { env });
-    }
+    await sites.nameImage(3, 'only-at-home:1');
     await sites.run(webPod('on-host', 2, { port: 8099, image: 'only-at-home:1', spec: { hostNetwork: true } }));
     const { spec } = await expose('on-host', 8099);
     for (const host of HOSTS) await served(host, `http://${spec.clusterIP}/`, 2);

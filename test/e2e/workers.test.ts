@@ -60,7 +60,7 @@ describe('workers behind NATs', function () {
   });
 
   it("run images of the cluster's registry and of a peer's engine", async () => {
-    await lab.docker(1, 'tag', 'busybox:skein', 'web:1');
+    await sites.nameImage(1, 'web:1');
     const { code, stderr } = await sites.skein(1, 'image', 'push', 'web:1');
     assert.equal(code, 0, stderr);
     await sites.run(webPod('pushed', 2, { image: 'skein.internal/default/web:1' }), WAIT_MS);
@@ -122,9 +122,6 @@ describe('workers behind NATs', function () {
     await lab.run('kill', 2);
     await lab.run('start', 2);
     await cluster.agent(2).start();
-    await until('both pods run', async () => {
-      const running = await lab.docker(2, 'ps', '--format', '{{.Names}}');
-      return running.includes('web-2') && running.includes('pushed');
-    });
+    for (const pod of ['web-2', 'pushed']) await until(`${pod} runs`, () => lab.runsPod(2, pod));
   });
 });

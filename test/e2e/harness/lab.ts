@@ -144,6 +144,15 @@ export class Lab {
     return (await this.docker(host, 'inspect', '--format', '{{.State.Pid}}', containerId)).trim();
   }
 
+  /** Asks the host's runtime, for when no peer can be asked. */
+  async runsPod(host: number, name: string): Promise<boolean> {
+    if (this.runtime !== 'cri') return (await this.docker(host, 'ps', '--format', '{{.Names}}')).includes(name);
+    const filter = `labels."io.kubernetes.pod.name"=="${name}",labels."io.cri-containerd.kind"==container`;
+    const ids = (await this.ctr(host, 'containers', 'list', '--quiet', filter)).split('\n');
+    const running = await this.tasks(host);
+    return ids.some((id) => id in running);
+  }
+
   private ctr(host: number, ...args: string[]): Promise<string> {
     return must('ctr', ['--address', this.containerdAddress(host), '--namespace', 'k8s.io', ...args]);
   }

@@ -127,6 +127,17 @@ export class Sites {
     return this.cluster.lab.exec(host, commandLine(MAIN, ...args, '--data-dir', agent.dataDir));
   }
 
+  /** Gives the test image a name that only this host knows. */
+  async nameImage(host: number, name: string): Promise<void> {
+    const { lab } = this.cluster;
+    await lab.docker(host, 'tag', 'busybox:skein', name);
+    if (lab.runtime === 'docker') return;
+    const archive = `${lab.dataDir(host)}.tar`;
+    await lab.docker(host, 'save', '-o', archive, name);
+    const { code, stderr } = await this.skein(host, 'image', 'import', archive);
+    assert.equal(code, 0, stderr);
+  }
+
   /** Every packet between the sites while `traffic` runs, as Latin-1 text. Ends when `last` has been seen. */
   async capture(traffic: () => Promise<unknown>, last: string): Promise<string> {
     const tcpdump = [
