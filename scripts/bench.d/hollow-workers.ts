@@ -3,7 +3,7 @@
  * runs a real kubelet over make-believe containers, all over HTTPS as a real one does. They share a machine, so they keep only their own
  * objects, and the digests of the shared ones.
  */
-import { joinAsWorker } from '../../src/agent/worker/enrol.js';
+import { joinAsWorker, type WorkerJoin } from '../../src/agent/worker/enrol.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { NODES } from '../../src/api/resource.js';
 import type { Node } from '../../src/api/types/core-v1.js';
@@ -13,6 +13,7 @@ import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
 import { Informer } from '../../src/client/informer.js';
 import { newNode } from '../../src/node/kubelet/node-identity.js';
+import { JoinError } from '../../src/security/ca/token.js';
 import { newWorkerKey } from '../../src/worker/identity.js';
 import { WorkerSession } from '../../src/worker/session.js';
 import { addressOf, nameOf, startNode } from './hollow-kubelets.js';
@@ -20,11 +21,22 @@ import { addressOf, nameOf, startNode } from './hollow-kubelets.js';
 const TOGETHER = 10;
 const NOTHING: KubeObject = { metadata: { namespace: '-', resourceVersion: '0' } };
 
+/** As a service does, which is started again after a join that timed out. */
+async function joined(token: string, request: WorkerJoin): ReturnType<typeof joinAsWorker> {
+  try {
+    return await joinAsWorker(systemClock, token, request);
+  } catch (error) {
+    if (!(error instanceof JoinError) || !['unreachable', 'failed'].includes(error.code)) throw error;
+    await systemClock.sleep(1_000);
+    return joined(token, request);
+  }
+}
+
 async function startWorker(token: string, number: number): Promise<void> {
   const base = { clock: systemClock, random: seededRandom(number), log: silentLogger, metrics: noMetrics };
   const nodeName = nameOf(number);
   const node = newNode({ nodeName, addresses: [addressOf(number)], labels: { hollow: 'true' } }, 'amd64');
-  const { identity } = await joinAsWorker(systemClock, token, { node, keyPem: newWorkerKey() });
+  const { identity } = await joined(token, { node, keyPem: newWorkerKey() });
   const session = new WorkerSession({ ...base, save: () => Promise.resolve(), onRemoved: () => undefined }, identity);
   const { mirror, client } = session;
   const apply = mirror.apply.bind(mirror);

@@ -72,6 +72,8 @@ const SERVES_WORKERS = 'servesWorkers';
 /** Each is 6 bytes in every TLS handshake. */
 const MAX_CERTIFIED_WORKERS = 256;
 const CERTIFY_AFTER_MS = 500;
+/** A certificate with many addresses is slow to make, so more joins are gathered for it. */
+const CERTIFY_MS_PER_WORKER = 200;
 /** A peer that is being demoted restarts then at the latest: it may not hear of its removal. */
 const DEMOTION_MS = 20_000;
 const PEER_ATTRIBUTES = ['address', 'kubeletPort', 'version', 'podNetwork', 'tunnel', 'paths', 'displaced'];
@@ -173,12 +175,16 @@ export function createWorkers(base: ComponentBase, config: AgentConfig, parts: W
       return {};
     },
   });
+  function onWorkers(): void {
+    const certified = directory.named(nodeName) ? 0 : Math.min(MAX_CERTIFIED_WORKERS, directory.size);
+    upkeep.queue.addAfter('workers', CERTIFY_AFTER_MS + certified * CERTIFY_MS_PER_WORKER);
+  }
   let cancels: Cancel[] = [];
   const listeners: Service = {
     name: 'worker-listeners',
     async start() {
       await rm(join(config.dataDir, WORKER_DIRECTORY), { recursive: true, force: true });
-      cancels = [switchboard.listen(), directory.onChange(() => upkeep.queue.addAfter('workers', CERTIFY_AFTER_MS))];
+      cancels = [switchboard.listen(), directory.onChange(onWorkers)];
     },
     async stop() {
       for (const cancel of cancels.splice(0)) cancel();
@@ -193,7 +199,7 @@ export function createWorkers(base: ComponentBase, config: AgentConfig, parts: W
     handlers: () => (loading ??= load()),
     refusal,
     warnings: () =>
-      directory.list().length > 0 && outdatedPeers() !== ''
+      directory.size > 0 && outdatedPeers() !== ''
         ? [`the build on ${outdatedPeers()} does not restrict workers: upgrade it, or remove the workers`]
         : [],
     list: () =>

@@ -2,7 +2,8 @@
  * A worker's connection to one peer at a time: the feed, and a client for requests to the same peer.
  *
  * When the feed ends or is silent, the other addresses are tried, a little apart and without waiting for each other. The silent feed stays
- * open meanwhile, so a peer that was only busy loses no workers.
+ * open meanwhile, so a peer that was only busy loses no workers. After each silence it waits longer for the next: the handshakes of a
+ * thousand workers would keep busy peers busy.
  */
 import { PassThrough } from 'node:stream';
 import { ApiError, serviceUnavailable } from '../api/errors.js';
@@ -43,6 +44,9 @@ interface Feed {
 
 /** Two beats missed. */
 const SILENT_MS = 2 * BEAT_MS + 200;
+const MAX_SILENT_MS = 8_000;
+/** For so long a silence doubles the patience. */
+const REMEMBER_MS = 60_000;
 const GIVE_UP_MS = 10_000;
 /** Between the attempts of one round, and between rounds. */
 const STAGGER_MS = 150;
@@ -59,6 +63,9 @@ export class PeerLink implements Service {
   private readonly attempts = new Set<Feed>();
   private round: string[] = [];
   private rounds = 0;
+  /** When feeds fell silent lately. */
+  private silences: number[] = [];
+  private patienceMs = SILENT_MS;
   private lastServer: string | undefined;
   /** The last feed was closed for new certificates, not for a fault of its peer. */
   private wasRenewed = false;
@@ -114,11 +121,18 @@ export class PeerLink implements Service {
 
   private lookIn(ms: number): void {
     this.cancelLook?.();
-    if (this.cancelBeat) this.cancelLook = this.deps.clock.timer(ms, () => this.look());
+    if (!this.cancelBeat) return;
+    const { clock } = this.deps;
+    const dueMs = clock.monotonicMs() + ms;
+    this.cancelLook = clock.timer(ms, () => {
+      // If this process was held up itself, what the peer has sent meanwhile is still unread.
+      if (clock.monotonicMs() - dueMs < STAGGER_MS) this.look();
+      else this.cancelLook = clock.timer(1, () => this.look());
+    });
   }
 
   private needsAnother(): boolean {
-    return !this.current || this.deps.clock.monotonicMs() - this.current.heardMs >= SILENT_MS;
+    return !this.current || this.deps.clock.monotonicMs() - this.current.heardMs >= this.patienceMs;
   }
 
   private look(): void {
@@ -133,8 +147,11 @@ export class PeerLink implements Service {
     if (this.current && !needsAnother) {
       this.round = [];
       this.rounds = 0;
-      return this.lookIn(SILENT_MS - (nowMs - this.current.heardMs));
+      this.silences = this.silences.filter((atMs) => nowMs - atMs < REMEMBER_MS);
+      this.patienceMs = Math.min(MAX_SILENT_MS, SILENT_MS * 2 ** this.silences.length);
+      return this.lookIn(Math.max(0, this.patienceMs - (nowMs - this.current.heardMs)));
     }
+    if (this.current && this.rounds === 0) this.silences.push(nowMs);
     if (this.round.length === 0) {
       if (++this.rounds % 100 === 4)
         log.warn('no peer is reachable; pods keep running', { last: this.problem ?? 'no answer' });

@@ -70,6 +70,10 @@ export class WorkerDirectory implements InformerHandler<Node> {
     return () => void this.listeners.delete(listener);
   }
 
+  get size(): number {
+    return this.byName.size;
+  }
+
   named(name: string): WorkerMember | undefined {
     return this.byName.get(name);
   }
