@@ -37,6 +37,17 @@ const COMMANDS: readonly Entry[] = [
     load: () => import('./commands/status.js'),
   },
   {
+    name: 'protect',
+    summary: 'Keep a namespace ready to run in a linked cluster',
+    load: () => import('./commands/protect.js'),
+  },
+  { name: 'unprotect', summary: 'End the protection of a namespace', load: () => import('./commands/unprotect.js') },
+  {
+    name: 'move',
+    summary: 'Move a protected namespace to the other cluster',
+    load: () => import('./commands/move.js'),
+  },
+  {
     name: 'image',
     summary: 'Make container images available to every node',
     load: () => import('./commands/image.js'),

@@ -45,6 +45,8 @@ export interface WriteOptions {
    * For repairs by components; a client over HTTP cannot ask for it.
    */
   readonly reallocate?: boolean;
+  /** For `create`: validated and admitted, but not stored. */
+  readonly dryRun?: boolean;
 }
 
 export interface DeleteOptions {

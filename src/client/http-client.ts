@@ -224,10 +224,11 @@ export class HttpClient implements Client {
     method: string,
     path: string,
     body: unknown,
-    { fieldManager }: WriteOptions,
+    { fieldManager, dryRun }: WriteOptions,
     contentType = 'application/json',
   ): Promise<T> {
-    return this.connection.json<T>({ method, path, query: { fieldManager }, body: stringifyJson(body), contentType });
+    const query = { fieldManager, dryRun: dryRun ? 'All' : undefined };
+    return this.connection.json<T>({ method, path, query, body: stringifyJson(body), contentType });
   }
 }
 

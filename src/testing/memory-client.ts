@@ -180,7 +180,7 @@ export class MemoryClient implements Client {
       made.spec = { finalizers: ['kubernetes'] };
       made.status = { phase: 'Active' };
     }
-    return this.insert(resource, made) as T;
+    return (options?.dryRun ? made : this.insert(resource, made)) as T;
   }
 
   async update<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {

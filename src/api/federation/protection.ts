@@ -17,6 +17,8 @@ export const PROTECTION_FINALIZER = 'federation.skein.dev/protection';
 /** On a Namespace: the link whose namespace of the same name may move into it. */
 export const STANDBY_FOR = 'federation.skein.dev/standby-for';
 
+export const DEFAULT_MAX_DATA_AGE_SECONDS = 300;
+
 /** Applied in the cluster that did not create the protection, and undone in what it sends back. */
 export interface Overrides {
   /** By `deployment/NAME` or `statefulset/NAME`. */
@@ -49,6 +51,8 @@ export interface ProtectionSpec {
   readonly emptyClaims?: readonly string[];
   /** A copy that was older than this when the home fell silent takes over only on command. */
   readonly maxDataAgeSeconds?: number;
+  /** CustomResourceDefinitions whose objects may come from the other cluster. Each cluster has its own list. */
+  readonly acceptedKinds?: readonly string[];
   readonly move?: MoveRequest;
   /** Set in the copy that the standby creates: the uid of the original, and the cluster id of its third site. Immutable. */
   readonly copyOf?: { readonly uid: string; readonly witnessId?: string };
@@ -87,8 +91,10 @@ export interface ProtectionStatus {
   readonly phase?: Phase;
   /** Grows with each change of home. */
   readonly epoch?: number;
-  /** An upper bound, in steps, for the age of the standby's oldest data. */
+  /** The greatest age that the standby's data had in the last few checks. */
   readonly dataAgeSeconds?: number;
+  /** The id of the last request that this status reflects. */
+  readonly observedMove?: string;
   /** Objects that are not sent, each with the reason. */
   readonly leftBehind?: readonly string[];
   readonly conditions?: readonly ProtectionCondition[];

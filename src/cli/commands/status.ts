@@ -5,10 +5,12 @@ import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
 import { rangeText, type VersionRange } from '../../base/version-range.js';
 import { ApiError } from '../../api/errors.js';
+import { PROTECTIONS, type Protection } from '../../api/federation/protection.js';
 import { NETWORK_PATH, type NetworkReport } from '../../api/network-report.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
 import { networkTable } from '../printers/network.js';
+import { protectionTable } from '../protections.js';
 
 /** What `GET /skein/v1/status` answers. */
 export interface ClusterStatus {
@@ -33,6 +35,8 @@ export interface ClusterStatus {
   readonly workers?: readonly WorkerStatus[];
   /** Added here from `GET /skein/v1/network`. */
   readonly network?: NetworkReport;
+  /** Added here from the Protection objects. */
+  readonly protections?: readonly Protection[];
   /** The format in which the cluster writes. */
   readonly level?: number;
   /** The release that is served, and the peers that keep it from being newer. */
@@ -81,10 +85,12 @@ export function configure(command: Command, context: CliContext): void {
       const { client } = await connect(flags, context);
       const own = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
       // An older release has no such report, and a user may be allowed the status alone.
-      const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch((error: unknown) => {
+      const optional = (error: unknown) => {
         if (!(error instanceof ApiError)) throw error;
-      });
-      const status = network ? { ...own, network } : own;
+      };
+      const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch(optional);
+      const protections = (await client.list<Protection>(PROTECTIONS, { resourceVersion: '0' }).catch(optional))?.items;
+      const status = { ...own, ...(network ? { network } : {}), ...(protections?.length ? { protections } : {}) };
       context.stdout.write(flags.output === 'json' ? jsonText(status) : statusText(status));
     });
 }
@@ -98,6 +104,7 @@ export function statusText(status: ClusterStatus): string {
   if (status.view) blocks.push(columns(roleRows(status.view, nameOf)));
   const paths = status.network && networkTable(status.network, status.self.name);
   if (paths) blocks.push(paths);
+  if (status.protections) blocks.push(protectionTable(status.protections));
   if (status.warnings.length > 0) blocks.push(status.warnings.map((text) => `Warning: ${text}\n`).join(''));
   return blocks.join('\n');
 }

@@ -110,7 +110,8 @@ export class InProcessClient implements Client {
   create<T extends KubeObject>(resource: ResourceRef, object: T, options: WriteOptions = {}): Promise<T> {
     if (options.subresource) throw badRequest('use createSubresource');
     const namespace = object.metadata.namespace ?? '';
-    return this.write(resource, { verb: 'create', namespace, name: '', object, ...managerOf(options) });
+    const dryRun = options.dryRun ?? false;
+    return this.write(resource, { verb: 'create', namespace, name: '', object, dryRun, ...managerOf(options) });
   }
 
   update<T extends KubeObject>(resource: ResourceRef, object: T, options: WriteOptions = {}): Promise<T> {

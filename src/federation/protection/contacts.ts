@@ -1,0 +1,168 @@
+/**
+ * What one protection hears from the other cluster and the registers, and its renewals of the lease. Each site has a loop of its own, so that
+ * one that does not answer delays no other.
+ */
+import { errorText } from '../../base/log.js';
+import { RENEW_MS, STOP_MS } from '../../api/federation/fencing.js';
+import { roleOf, type MoveRequest } from '../../api/federation/protection.js';
+import { CALL_TIMEOUT_MS, callRegister } from '../lease/lease-calls.js';
+import { LeaseKeeper, type Site } from '../lease/lease-keeper.js';
+import type { PermitIssuer } from '../lease/permit-issuer.js';
+import { UNLIMITED } from '../lease/permit-messages.js';
+import { leaseRegisters, registerKey } from '../lease/register-store.js';
+import type { Operation, Outcome } from '../lease/register.js';
+import type { Context } from './context.js';
+import { parseReport, REPORT_METHOD, type Report } from './messages.js';
+import { everyTick, Pace, TICK_MS } from './repeat.js';
+import { confirmedState } from './state.js';
+
+export const REPORT_MS = 5_000;
+const WATCH_MS = 2_000;
+
+export class Contacts {
+  readonly keeper: LeaseKeeper;
+  /** The newest that the other cluster has said. */
+  report: Report | undefined;
+  /** Whether the last attempt brought that report, from a majority. */
+  isCurrent = false;
+  /** The last attempt found no such protection there, for this reason. */
+  absent: string | undefined;
+  /** Counts the attempts. */
+  attempts = 0;
+  /** This cluster's request, from when the other cluster was tried after it. */
+  request: MoveRequest | undefined;
+  private failure: string | undefined;
+  private unenforcing: readonly string[] | undefined;
+  /** The epoch in which the standby has answered this controller as a standby. */
+  private confirmedEpoch = 0;
+
+  constructor(
+    private readonly context: Context,
+    private readonly issuer: PermitIssuer,
+  ) {
+    this.keeper = new LeaseKeeper(context.environment.clock, (site, operation) => this.call(site, operation));
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { environment, state } = this.context;
+    const paced = (intervalMs: () => number, work: () => Promise<void>) => {
+      const pace = new Pace(environment.clock);
+      return everyTick(environment, signal, () => (pace.isDue(intervalMs()) ? work() : Promise.resolve()));
+    };
+    const sites: readonly Site[] = state.witnessId === undefined ? [] : ['third', 'peer', 'own'];
+    await Promise.all([
+      paced(
+        () => (this.isSteady() ? REPORT_MS : TICK_MS),
+        () => this.hear(),
+      ),
+      ...sites.map((site) =>
+        paced(
+          () => this.intervalAt(site),
+          () => this.visit(site),
+        ),
+      ),
+    ]);
+  }
+
+  /** Milliseconds for which pods may run, `UNLIMITED`, or undefined. See `Grant`. */
+  permit(isHeld: boolean): number | undefined {
+    const { phase, epoch, forced, witnessId } = this.context.state;
+    if (phase !== 'Starting' && phase !== 'Active' && phase !== 'Stopping') return undefined;
+    if (witnessId !== undefined) return forced ? STOP_MS : this.keeper.leftMs(epoch) || undefined;
+    if (isHeld) this.confirmedEpoch = epoch;
+    return forced || this.confirmedEpoch === epoch ? UNLIMITED : undefined;
+  }
+
+  /** Whether another site has accepted this cluster as the home of its epoch, in a way that lets pods run. */
+  isConfirmed(sites?: readonly Site[]): boolean {
+    const { epoch, witnessId } = this.context.state;
+    if (witnessId !== undefined) return this.keeper.leftMs(epoch, sites) > 0;
+    return this.isCurrent && this.report?.epoch === epoch && roleOf(this.report.phase) === 'Standby';
+  }
+
+  /** Why a failover cannot be counted on, beyond what the standby's readiness says. */
+  troubles(): string[] {
+    const { state, link, namespace, protection } = this.context;
+    const { peer } = protection.spec;
+    if (!link) return [`the link ${peer} was removed`];
+    const isHome = roleOf(state.phase) === 'Home';
+    const third = this.keeper.failureAt('third');
+    const isShared = link.accepted.includes(namespace) && link.offered.includes(namespace);
+    const wasArmed = (site: Site) => this.keeper.watched(site)?.register?.armed === true;
+    const isArmed = isHome ? this.unenforcing?.length === 0 && wasArmed('third') : wasArmed('third') || wasArmed('own');
+    const [node] = (isHome && this.unenforcing) || [];
+    const lines = [
+      !isShared && `the namespace is not shared: run "skein link share ${peer} ${namespace}"`,
+      this.absent ?? (!this.isCurrent && `cluster ${peer} ${this.failure ?? 'has not answered yet'}`),
+      third !== undefined && `the third site fails: ${third}`,
+      state.witnessId !== undefined &&
+        third === undefined &&
+        !isArmed &&
+        (node === undefined
+          ? 'the nodes of the home do not enforce the lease yet'
+          : `node ${node} does not enforce the lease`),
+    ];
+    return lines.filter((line) => typeof line === 'string');
+  }
+
+  private isSteady(): boolean {
+    const { state, protection } = this.context;
+    const { move } = protection.spec;
+    const phases = [state.phase, this.report?.phase ?? 'Active'];
+    const isAsked = move?.id !== this.request?.id || (move?.epoch === state.epoch && move.to === 'Peer');
+    const isSettling = this.isCurrent && (this.report?.epoch !== state.epoch || this.report.phase === state.phase);
+    return !isAsked && !isSettling && phases.every((phase) => phase === 'Active' || phase === 'Dormant');
+  }
+
+  private async hear(): Promise<void> {
+    const { link, namespace, state, protection } = this.context;
+    try {
+      const answer = await link?.request(REPORT_METHOD, { namespace, id: state.id }, { timeoutMs: CALL_TIMEOUT_MS });
+      const report = parseReport(answer);
+      this.absent = 'absent' in report ? report.absent : undefined;
+      this.isCurrent = !('absent' in report) && report.current;
+      this.failure = 'has no majority of its peers';
+      if ('absent' in report) this.report = undefined;
+      // A minority's word may be old, but an epoch that it knows has begun.
+      else if (report.current || report.epoch > (this.report?.epoch ?? 0)) this.report = report;
+      if (state.witnessId === undefined && this.isConfirmed()) this.confirmedEpoch = this.report?.epoch ?? 0;
+    } catch (error) {
+      this.isCurrent = false;
+      this.absent = undefined;
+      this.failure = link?.isConnected() ? `fails: ${errorText(error)}` : 'does not answer';
+    }
+    this.request = protection.spec.move;
+    this.attempts++;
+  }
+
+  private intervalAt(site: Site): number {
+    const { phase, epoch } = this.context.state;
+    if (roleOf(phase) === 'Standby') return WATCH_MS;
+    return site === 'own' || this.keeper.leftMs(epoch, [site]) > STOP_MS - RENEW_MS - TICK_MS ? RENEW_MS : TICK_MS;
+  }
+
+  private async visit(site: Site): Promise<void> {
+    const { environment, namespace, state, leaseUid } = this.context;
+    if (roleOf(state.phase) === 'Standby') {
+      if (site !== 'peer') await this.keeper.apply(site, { type: 'read' });
+      return;
+    }
+    if (site === 'own') return;
+    // A minority must let the lease run out, or its few peers would keep the standby from taking over.
+    const { phase, epoch, fenced } = await confirmedState(environment.client, namespace);
+    if (roleOf(phase) !== 'Home') return;
+    const unenforcing = fenced ? await this.issuer.unenforcing(leaseUid) : undefined;
+    this.unenforcing = unenforcing;
+    await this.keeper.apply(site, { type: 'renew', epoch, armed: unenforcing?.length === 0 });
+  }
+
+  private call(site: Site, operation: Operation): Promise<Outcome> {
+    const { environment, namespace, state, link } = this.context;
+    const { client, links } = environment;
+    const { id, peerId, witnessId } = state;
+    if (site === 'own')
+      return leaseRegisters(client).apply(registerKey(id, links.clusterId, peerId), links.clusterId, operation);
+    const to = site === 'peer' ? link : links.list().find(({ clusterId }) => clusterId === witnessId);
+    return callRegister(to, { namespace, id, peer: peerId, operation });
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Removes a namespace's objects from a cluster that is no longer its home, after they were saved. Claims and ServiceAccounts stay: the first
+ * hold the data, and tokens depend on the second. So does everything that is neither saved nor made by a controller, unless it runs pods.
+ */
+import { isConflict, isNotFound } from '../../../api/errors.js';
+import type { KubeObject } from '../../../api/object.js';
+import { PERSISTENTVOLUMECLAIMS, PODS, SERVICEACCOUNTS, STATEFULSETS } from '../../../api/resource.js';
+import type { Client } from '../../../client/client.js';
+import { isDerived, isFinished, isLocal, takeInventory, type Inventory, type Item } from './inventory.js';
+import { displayName, identityOf, isCustom, isWorkload, objectKey } from './kinds.js';
+
+function removable(inventory: Inventory, saved: ReadonlySet<string>): Item[] {
+  return inventory.items.filter((item) => {
+    const { kind, object } = item;
+    if (kind === PERSISTENTVOLUMECLAIMS || kind === SERVICEACCOUNTS || isLocal(item)) return false;
+    if (saved.has(identityOf(`${kind.group}/`, kind.kind, object.metadata.name))) return true;
+    return !isFinished(item) && (isWorkload(kind) || isDerived(item, inventory));
+  });
+}
+
+async function remove(client: Client, { kind, object }: Item, claimOwners: ReadonlySet<string>): Promise<void> {
+  const { namespace = '', name = '', uid = '', finalizers = [], deletionTimestamp } = object.metadata;
+  // An operator would take the deletion for the user's wish, and delete what the object stands for, which the new home still uses.
+  if (isCustom(kind) && finalizers.some((one) => one !== 'orphan')) {
+    const metadata = { uid, finalizers: finalizers.filter((one) => one === 'orphan') };
+    await client.patch(kind, namespace, name, 'merge', { metadata });
+  }
+  if (deletionTimestamp) return;
+  const mayOwnData = kind === STATEFULSETS || isCustom(kind) || (kind !== PODS && claimOwners.has(uid));
+  await client.delete(kind, namespace, name, {
+    propagationPolicy: mayOwnData ? 'Orphan' : 'Background',
+    preconditions: { uid },
+  });
+}
+
+/** One pass. Resolves with what is still there, or undefined when nothing is. */
+export async function sweep(
+  client: Client,
+  namespace: string,
+  saved: readonly KubeObject[],
+): Promise<string | undefined> {
+  const inventory = await takeInventory(client, namespace);
+  const claims = inventory.items.filter(({ kind }) => kind === PERSISTENTVOLUMECLAIMS);
+  const claimOwners = new Set(
+    claims.flatMap(({ object }) => object.metadata.ownerReferences ?? []).map(({ uid }) => uid),
+  );
+  const items = removable(inventory, new Set(saved.map(objectKey)));
+  const running = items.filter(({ kind }) => isCustom(kind) || isWorkload(kind));
+  // Pods shut down with their Services, Secrets and NetworkPolicies in place.
+  const batch = running.length > 0 ? running : items;
+  for (const item of batch) {
+    await remove(client, item, claimOwners).catch((error: unknown) => {
+      if (!isNotFound(error) && !isConflict(error)) throw error;
+    });
+  }
+  const last = batch.at(-1);
+  return last && `waiting for ${displayName({ ...last.object, kind: last.kind.kind })} to be deleted`;
+}
