@@ -31,7 +31,9 @@ function importProblems(file) {
     const to = posix.join(posix.dirname(path), target);
     const allowed = ['base', room, ...rules[room]];
     // The CLI starts the agent, and looks at data directories; only these commands do.
-    if (/^cli\/commands\/(agent|backup|restore|store|check|install|uninstall|reset|upgrade)\.ts$/.test(path))
+    if (
+      /^cli\/commands\/(agent|backup|restore|store|check|link-witness|install|uninstall|reset|upgrade)\.ts$/.test(path)
+    )
       allowed.push('agent', 'admin/offline', 'security/identity');
     if (!allowed.some((prefix) => to === prefix || to.startsWith(`${prefix}/`)))
       problems.push(`${file}: must not import ${target}`);

@@ -15,6 +15,7 @@ import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
 import { answerConflicts, CONFLICTS_PATH, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
 import { DASHBOARD_PATH, type Dashboard } from './dashboard.js';
 import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from './history-endpoint.js';
+import { linkRoutes, type LinkRoutesDeps } from './link-routes.js';
 import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
@@ -92,6 +93,7 @@ export interface AdminDeps {
   /** Turns a certificate into a token for some hours. */
   readonly sessions: Pick<Sessions, 'issue'>;
   readonly oidc: LoginDeps;
+  readonly links: LinkRoutesDeps;
 }
 
 export const createAdminApi = (deps: AdminDeps): PathExtension => ({
@@ -100,11 +102,13 @@ export const createAdminApi = (deps: AdminDeps): PathExtension => ({
     ...anonymousRoutes(deps),
     ...userRoutes(deps),
     ...clusterRoutes(deps),
+    ...linkRoutes(deps.links),
     ...transferRoutes(deps),
     ...registryRoutes(deps.registry, WHO_AM_I),
     ...workerRoutes(deps.workers),
   ],
   preflight: (request, response) => deps.dashboard.allowPeerOrigin(request, response),
+  upgrade: (pathname, socket) => deps.links.upgrade(pathname, socket),
 });
 
 /** A handler whose result is the JSON body of the response. */

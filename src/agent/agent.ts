@@ -36,6 +36,7 @@ import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, type Enrolment, type MachineNames } from './identity.js';
 import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
+import { createFederation } from './federation.js';
 import { createMesh, type Mesh, type MeshView } from './mesh.js';
 import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
@@ -244,9 +245,21 @@ async function assemble(
     { id: peerId, name: nodeName },
     config.dataDir,
   );
+  const federation = createFederation(nodeDeps, {
+    config,
+    nodeName,
+    clusterId: identity.clusterId,
+    mesh: mesh.peerMesh,
+    tls: () => certificates.tls,
+  });
   const server = api.createServer(
-    { importImage: (archive) => node.importImage(archive), registry: images.handlers, workers },
-    () => containment.warnings(),
+    {
+      importImage: (archive) => node.importImage(archive),
+      registry: images.handlers,
+      workers,
+      links: federation.routes,
+    },
+    () => [...containment.warnings(), ...federation.warnings()],
   );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
     onFailure(new Error(removedText(config.dataDir))),
@@ -258,7 +271,7 @@ async function assemble(
     { ...enrolment, ipv6 },
     meshView,
     store,
-    api,
+    { ...api, whileElected: federation.whileElected },
     registry,
     onFailure,
   );
@@ -290,7 +303,7 @@ async function assemble(
     workers.service,
     server,
     ...containment.services,
-    ...(config.safeMode ? control : [ipv6, ...control, damage, images.service, node]),
+    ...(config.safeMode ? control : [ipv6, ...control, damage, images.service, federation.service, node]),
   ];
   return { agent: new ServiceGroup('agent', services, base.log), replica };
 }

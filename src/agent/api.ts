@@ -46,6 +46,7 @@ import type { PeerRemoval } from '../cluster/peer-removal.js';
 import type { MachineAddress } from '../host/machine-address.js';
 import type { HistoryDeps } from '../admin/history-endpoint.js';
 import type { LogsDeps } from '../admin/logs-endpoint.js';
+import type { Federation } from './federation.js';
 import { Joins } from './joins.js';
 import type { Mesh } from './mesh.js';
 import type { Sites } from './sites.js';
@@ -67,7 +68,10 @@ import { workerIdOf } from '../api/workers/nodes.js';
 const SOCKETS_PER_NODE = 256;
 
 /** What skein's own routes need of parts that are created after the API. */
-type LaterParts = Pick<AdminDeps, 'importImage' | 'registry'> & { readonly workers: Workers };
+type LaterParts = Pick<AdminDeps, 'importImage' | 'registry'> & {
+  readonly workers: Workers;
+  readonly links: Federation['routes'];
+};
 
 export interface Api {
   readonly workerScopes: ApiPipeline['workerScopes'];
@@ -234,7 +238,7 @@ function createExtension(
   replica: Replica,
   release: KubernetesRelease,
   client: InProcessClient,
-  { workers, ...images }: LaterParts,
+  { workers, links, ...images }: LaterParts,
   warnings: () => readonly string[],
   { sessions, oidc, ...history }: HistoryDeps & Pick<ApiPipeline, 'sessions' | 'oidc'>,
   logs: LogsDeps,
@@ -355,6 +359,7 @@ function createExtension(
     demote: (token) => workers.demote(token),
     history,
     logs,
+    links: links((first) => joins.addresses(first)),
     conflicts: { registry: history.registry, conflicts: () => replica.conflicts, fresh: () => history.fresh() },
     backup: {
       fresh: () => history.fresh(),

@@ -59,6 +59,8 @@ export type ControlPlaneSettings = Pick<
 
 type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorizer' | 'aggregation' | 'metricsApis'> & {
   readonly frontProxy: FrontProxyAuthority;
+  /** What else runs during a term of the `controllers` role. */
+  readonly whileElected?: (environment: ComponentBase & Pick<Api, 'client'>) => Service;
 };
 
 /** In the order to start them. `onFailure` is told when the store's disk fails. */
@@ -195,7 +197,8 @@ function roleFactories(
         { ...environment, nodes, events: recorder, ...(ipv6 ? { ipv6 } : {}) },
         { clusterCidr },
       );
-      return new ServiceGroup('controllers', [controllers, allocator, nodes], base.log);
+      const others = api.whileElected ? [api.whileElected(environment)] : [];
+      return new ServiceGroup('controllers', [controllers, allocator, nodes, ...others], base.log);
     },
   };
 }

@@ -2,7 +2,7 @@
  * Routes beside the Kubernetes API. A route declares its authorization, body limit and deadline, and the server enforces them before
  * and around its handler.
  */
-import { Readable } from 'node:stream';
+import { Readable, type Duplex } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import type { Target } from './access.js';
 import { dropBody, closeAfterResponse } from './exchange.js';
@@ -64,6 +64,8 @@ export interface PathExtension {
   readonly root: string;
   /** Sees every request first, to add CORS headers. True: it was a preflight request and has been answered. */
   preflight(request: ApiRequest, response: ApiResponse): boolean;
+  /** Sees every request for another protocol before it is authenticated. True: it has taken the connection. */
+  upgrade?(pathname: string, socket: Duplex): boolean;
 }
 
 /** The routes of a path, whatever their methods. */

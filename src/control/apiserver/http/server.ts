@@ -469,6 +469,7 @@ export class ApiServer implements Service {
     const answered = upgraded(socket);
     try {
       const url = urlOf(request);
+      if (head.length === 0 && this.deps.extension?.upgrade?.(url.pathname, socket) === true) return;
       if (isWebSocket(request) && this.answersInMessages(request, url)) {
         await this.serve(request, new WebSocketResponse(request, socket, head));
         return;

@@ -1,0 +1,40 @@
+/** Wires the parts of federation. Loaded only when it is in use. */
+import { ServiceGroup, type Service } from '../base/lifecycle.js';
+import { VERSION } from '../control/apiserver/http/path-handler.js';
+import { keepInventory } from '../federation/links/inventory.js';
+import { LinkManager, type LinkManagerDeps } from '../federation/links/link-manager.js';
+import { keepRecords } from '../federation/links/record-keeper.js';
+import { SecretStore } from '../federation/links/secret-store.js';
+import type { FederationPart } from '../federation/part.js';
+import type { PeerMesh } from '../p2p/peer-mesh.js';
+import type { AgentConfig } from './config.js';
+import type { NodeDeps } from './kubelet.js';
+
+export interface FederationSettings extends Pick<LinkManagerDeps, 'clusterId' | 'nodeName' | 'tls' | 'addresses'> {
+  readonly config: AgentConfig;
+  readonly mesh: PeerMesh;
+}
+
+export interface FederationParts {
+  readonly links: LinkManager;
+  readonly service: Service;
+  whileElected(term: NodeDeps): Service;
+  warnings(): readonly string[];
+}
+
+export function federationParts(deps: NodeDeps, settings: FederationSettings): FederationParts {
+  const store = new SecretStore(deps);
+  const links = new LinkManager({ ...deps, ...settings, store, kind: 'cluster', version: VERSION.gitVersion });
+  const parts: readonly FederationPart[] = [
+    { whileElected: (term) => keepRecords(term, links), warnings: () => links.warnings() },
+    { whileElected: (term) => keepInventory(term, links) },
+  ];
+  const servicesOf = (when: 'onEveryPeer' | 'whileElected', base: NodeDeps) =>
+    parts.flatMap((part) => part[when]?.({ ...base, links, nodeName: settings.nodeName }) ?? []);
+  return {
+    links,
+    service: new ServiceGroup('federation', [store, links, ...servicesOf('onEveryPeer', deps)], deps.log),
+    whileElected: (term) => new ServiceGroup('federation', servicesOf('whileElected', term), deps.log),
+    warnings: () => parts.flatMap((part) => part.warnings?.() ?? []),
+  };
+}

@@ -1,0 +1,300 @@
+/** One link on this peer: its routes to the other cluster, the calls in both directions, and the heartbeat. */
+import type { Duplex } from 'node:stream';
+import { ApiError, serviceUnavailable, timeout } from '../../api/errors.js';
+import type { LinkSummary } from '../../api/links.js';
+import { abortReason, type Clock } from '../../base/clock.js';
+import { isRecord } from '../../base/is-record.js';
+import { errorText, type Logger } from '../../base/log.js';
+import type { Random } from '../../base/random.js';
+import type { TlsMaterial } from '../../base/tls.js';
+import { MAX_HEADER_BYTES, parseHeader, refuse, type CallHeader, type Handlers } from './calls.js';
+import { parseDescription, updatedDescription, type Description } from './description.js';
+import type { Gateways } from './gateways.js';
+import { MAX_MESSAGE_BYTES, type CallOptions, type Grants, type Link } from './link.js';
+import { checkReply, encodeMessage, plainText, readMessage, splice, type Message } from './messages.js';
+import type { LinkRecord } from './records.js';
+import { Sessions } from './sessions.js';
+
+export const HELLO = 'link.v1.hello';
+const CONNECTED_MS = 10_000;
+const CALL_MS = 10_000;
+/** For an incoming call to arrive whole. */
+const RECEIVE_MS = 60_000;
+/** Of all incoming messages that have not arrived whole. */
+const MAX_RECEIVING_BYTES = 8 * MAX_MESSAGE_BYTES;
+const MAX_ROUTES = 4;
+
+export interface LinkedClusterDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  readonly clusterId: string;
+  readonly nodeName: string;
+  readonly tls: () => TlsMaterial;
+  readonly gateways: Gateways;
+  readonly handlers: Handlers;
+  readonly onChange: () => void;
+}
+
+export class LinkedCluster implements Link {
+  readonly sessions: Sessions;
+  /** What the other cluster last said of itself. It is trusted once it has been written to the record. */
+  heard: Description | undefined;
+  private heardDigest = '';
+  private contactMs: number | undefined;
+  private readonly loadedMs: number;
+  private isGreeting = false;
+  private receivingBytes = 0;
+  private isStopped = false;
+  /** Streams over the mesh, which no session's end would destroy. */
+  private readonly relayed = new Set<Duplex>();
+
+  constructor(
+    private readonly deps: LinkedClusterDeps,
+    public record: LinkRecord,
+  ) {
+    this.loadedMs = deps.clock.monotonicMs();
+    this.sessions = new Sessions({
+      ...deps,
+      record: () => this.record,
+      hasGateway: () => deps.gateways.to(this.clusterId).length > 0,
+      onStream: (stream) => void this.receive(stream),
+      onHeard: () => this.contact(),
+      onChange: () => {
+        deps.onChange();
+        void this.greet();
+      },
+    });
+  }
+
+  get name(): string {
+    return this.record.name;
+  }
+  get clusterId(): string {
+    return this.record.remote.clusterId;
+  }
+  get kind(): Link['kind'] {
+    return this.record.remote.kind;
+  }
+  get offered(): readonly string[] {
+    return this.isStopped ? [] : this.record.offered;
+  }
+  get accepted(): readonly string[] {
+    return this.isStopped ? [] : this.record.accepted;
+  }
+  get remote(): Grants {
+    const { offered, accepted } = this.description;
+    return { offered, accepted };
+  }
+  get peers(): readonly string[] {
+    return this.description.peers;
+  }
+  get description(): Description {
+    return this.heard ?? this.record.remote;
+  }
+
+  silentMs(): number {
+    return this.deps.clock.monotonicMs() - (this.contactMs ?? this.loadedMs);
+  }
+
+  isConnected(): boolean {
+    return this.contactMs !== undefined && this.silentMs() < CONNECTED_MS;
+  }
+
+  summary(): LinkSummary {
+    const { name, clusterId, kind, offered, accepted, remote, peers } = this;
+    const { version, addresses } = this.description;
+    const connected = this.isConnected();
+    const { problem } = this.sessions;
+    return {
+      name,
+      clusterId,
+      kind,
+      connected,
+      version,
+      peers,
+      addresses,
+      offered,
+      accepted,
+      remote,
+      ...(this.contactMs === undefined ? {} : { silentSeconds: Math.floor(this.silentMs() / 1000) }),
+      ...(connected || problem === undefined ? {} : { problem: plainText(problem, 512) }),
+    };
+  }
+
+  update(record: LinkRecord): void {
+    const before = this.record;
+    this.record = record;
+    if (before.remote.ca === record.remote.ca) return;
+    // It may have come from a holder of the key that is now dropped.
+    this.heard = undefined;
+    this.heardDigest = '';
+    this.sessions.closeUntrusted();
+  }
+
+  heartbeat(): void {
+    this.sessions.heartbeat();
+    void this.greet();
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.sessions.stop();
+    for (const stream of this.relayed) stream.destroy(new Error('the link was removed'));
+  }
+
+  async request(method: string, body: unknown, options: CallOptions = {}): Promise<unknown> {
+    const { stream, reply } = await this.call('request', method, body, options);
+    stream.end().resume();
+    return reply['result'];
+  }
+
+  async openStream(method: string, parameters: unknown, options: CallOptions = {}): Promise<Duplex> {
+    return (await this.call('stream', method, parameters, options)).stream;
+  }
+
+  /** A call that another peer of this cluster passes on. */
+  takeRelayed({ direction, header: value }: Message, stream: Duplex): void {
+    const header = parseHeader(isRecord(value) ? value : {});
+    this.track(stream);
+    if (direction === 'in') {
+      this.contact();
+      return void this.deps.handlers.serve(this, header, stream, this.read(stream));
+    }
+    for (const multiplexer of this.sessions.ranked(header.to)) {
+      const onward = multiplexer.open();
+      if (!onward) continue;
+      onward.write(encodeMessage(header));
+      return splice(stream, onward);
+    }
+    // No reply: the caller takes every reply for a sign of life of the other cluster.
+    stream.destroy();
+  }
+
+  /** Asks the other cluster for its description, which it sends only if it has changed. */
+  async greet(): Promise<void> {
+    if (this.isGreeting || this.routes({}).length === 0) return;
+    this.isGreeting = true;
+    try {
+      const pinned = this.record.remote.ca;
+      const reply = await this.request(HELLO, { known: this.heardDigest });
+      if (!isRecord(reply) || pinned !== this.record.remote.ca) return;
+      const description = parseDescription(reply['description']);
+      if (!description) return;
+      this.heard = updatedDescription(this.description, description);
+      this.heardDigest = plainText(reply['digest'], 64);
+      this.deps.onChange();
+    } catch (error) {
+      this.deps.log.debug('a heartbeat over a link failed', { link: this.name, error: errorText(error) });
+    } finally {
+      this.isGreeting = false;
+    }
+  }
+
+  private contact(): void {
+    const wasConnected = this.isConnected();
+    this.contactMs = this.deps.clock.monotonicMs();
+    if (!wasConnected) this.deps.onChange();
+  }
+
+  private track(stream: Duplex): Duplex {
+    if (this.isStopped) return stream.destroy();
+    this.relayed.add(stream);
+    return stream.once('close', () => this.relayed.delete(stream));
+  }
+
+  /** Ways to open a stream that already carries the header: this peer's own connections, then those of other peers. */
+  private routes(header: Partial<CallHeader>): (() => Promise<Duplex | undefined>)[] {
+    if (this.isStopped) return [];
+    const { gateways } = this.deps;
+    const { clusterId } = this;
+    const direct = this.sessions.ranked(header.to).map((multiplexer) => () => {
+      const stream = multiplexer.open();
+      stream?.write(encodeMessage(header));
+      return Promise.resolve(stream);
+    });
+    const relayed = gateways
+      .to(clusterId)
+      .map((peer) => async () => this.track(await gateways.open(peer, { clusterId, direction: 'out', header })));
+    return [...direct.slice(0, MAX_ROUTES), ...relayed.slice(0, MAX_ROUTES)];
+  }
+
+  private async call(
+    kind: CallHeader['kind'],
+    method: string,
+    body: unknown,
+    { peer, timeoutMs = CALL_MS, signal }: CallOptions,
+  ): Promise<{ readonly stream: Duplex; readonly reply: Message }> {
+    signal?.throwIfAborted();
+    const message = encodeMessage({ body });
+    const state: { stream?: Duplex | undefined; failure?: Error } = {};
+    let interrupt: (error: Error) => void = () => undefined;
+    const interrupted = new Promise<never>((_resolve, reject) => (interrupt = reject));
+    const end = (error: Error) => {
+      state.failure = error;
+      state.stream?.destroy();
+      interrupt(error);
+    };
+    const onAbort = () => end(abortReason(signal as AbortSignal));
+    signal?.addEventListener('abort', onAbort);
+    const cancel = this.deps.clock.timer(timeoutMs, () =>
+      end(timeout(`link ${this.name}: no reply to ${method} within ${timeoutMs} ms`)),
+    );
+    const tryRoutes = async () => {
+      for (const open of this.routes({ kind, method, from: this.deps.nodeName, to: peer })) {
+        const stream = (state.stream = await open().catch(() => undefined));
+        try {
+          if (state.failure) throw state.failure;
+          if (!stream) continue;
+          stream.write(message);
+          const reply = await readMessage(stream);
+          this.contact();
+          return { stream, reply: checkReply(reply) };
+        } catch (error) {
+          stream?.destroy();
+          if (state.failure || error instanceof ApiError) throw state.failure ?? error;
+        }
+      }
+      throw serviceUnavailable(`link ${this.name}: ${peer ? `the peer ${peer} is not` : 'no peer is'} reachable`);
+    };
+    try {
+      return await Promise.race([tryRoutes(), interrupted]);
+    } finally {
+      cancel();
+      signal?.removeEventListener('abort', onAbort);
+    }
+  }
+
+  /** A call that arrived on a connection of this peer. Never rejects. */
+  private async receive(stream: Duplex): Promise<void> {
+    const { gateways, handlers, nodeName } = this.deps;
+    try {
+      const header = parseHeader(await this.read(stream, MAX_HEADER_BYTES));
+      if (header.to === undefined || header.to === nodeName) {
+        return await handlers.serve(this, header, stream, this.read(stream));
+      }
+      const peer = gateways.peers().find(({ name }) => name === header.to);
+      if (!peer) throw serviceUnavailable(`the peer ${header.to} is not reachable in its cluster`);
+      splice(stream, await gateways.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
+    } catch (error) {
+      if (error instanceof ApiError) refuse(stream, error);
+      else stream.destroy();
+    }
+  }
+
+  /** A message of an incoming call. */
+  private async read(stream: Duplex, maxBytes?: number): Promise<Message> {
+    const cancel = this.deps.clock.timer(RECEIVE_MS, () => stream.destroy());
+    let reserved = 0;
+    try {
+      return await readMessage(stream, maxBytes, (bytes) => {
+        this.receivingBytes += reserved = bytes;
+        if (this.receivingBytes > MAX_RECEIVING_BYTES)
+          throw new ApiError(429, 'TooManyRequests', 'too many large calls at once');
+      });
+    } finally {
+      this.receivingBytes -= reserved;
+      cancel();
+    }
+  }
+}
