@@ -14,13 +14,13 @@ import { feed } from '../feed.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { sendSnapshot, snapshotRemover } from './subvolumes.js';
 import { checkedStream, confinedReceive } from './untrusted-stream.js';
 
 const TIMEOUT_MS = 60_000;
 const DONE = '.done';
 /** Snapshots of a volume that stay: the last one sent, and the one before in case that did not arrive. */
 const KEPT = 2;
-const SWEEP_EVERY = 100;
 /** Copies leave so much of the pool free, or so many bytes if that is less; small ones are always tried. */
 const SPARED_SHARE = 0.1;
 const SPARED_BYTES = 2 ** 30;
@@ -37,7 +37,7 @@ export class Snapshots {
   private readonly receiving = new Set<string>();
   /** Of all copies: those that come at the same time share the room. */
   private bytesReceived = 0;
-  private deleted = 0;
+  private readonly delete: (path: string) => Promise<void>;
 
   /** @param root of the btrfs that also holds the volumes, in `volumes/`. */
   constructor(
@@ -46,6 +46,7 @@ export class Snapshots {
   ) {
     this.own = join(root, 'snapshots');
     this.received = join(root, 'copies');
+    this.delete = snapshotRemover(command);
   }
 
   /** Also removes what was on its way when the agent ended. */
@@ -110,19 +111,7 @@ export class Snapshots {
     // Its name goes along: with the ending of a copy it would count as complete there from the first byte on.
     const path = join(this.own, basename(kept, DONE));
     if (path !== kept) await this.btrfs('subvolume', 'snapshot', '-r', kept, path);
-    const parent = base && pathOf(base);
-    const child = spawn('btrfs', ['send', '-q', ...(parent ? ['-p', parent] : []), path], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      signal,
-      killSignal: 'SIGKILL',
-    });
-    let said = '';
-    child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
-    child.on('error', (error) => child.stdout.destroy(error));
-    child.on('exit', (code) => {
-      if (code !== 0) child.stdout.destroy(new Error(`btrfs send ended with ${code}: ${said.trim()}`));
-    });
-    return child.stdout;
+    return sendSnapshot(path, base && pathOf(base), signal);
   }
 
   /** Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there. What a worker sends is not trusted. */
@@ -239,14 +228,6 @@ export class Snapshots {
       }
     }
     return found;
-  }
-
-  private async delete(path: string): Promise<void> {
-    await this.btrfs('subvolume', 'delete', path);
-    // Kernels before 6.11 keep the quota group of each, which makes every write slower in the end.
-    if (++this.deleted % SWEEP_EVERY === 0) {
-      await this.command.run('btrfs', ['qgroup', 'clear-stale', this.root], { timeoutMs: TIMEOUT_MS });
-    }
   }
 
   private btrfs(...args: readonly string[]): Promise<string> {
