@@ -1,5 +1,6 @@
 #!/bin/sh
 # Fences the writers of a volume; see src/node/volumes/replicated/guard.ts. PATTERN matches the volume's lines in mountinfo(5).
+# "cgroup PATTERN" stands for the processes whose cgroup matches instead.
 #
 #   watch DIRECTORY       fences each volume whose VOLUME.hold file in DIRECTORY has passed its deadline
 #   end PATTERN           kills the writers
@@ -9,6 +10,10 @@
 # subPath pins): they are not users. Nor is a process in the host's root that sees the volume only where the host does: somebody may
 # have mounted it by hand, and then that is every process.
 users() {
+  case $1 in 'cgroup '*)
+    grep -l -s -e "${1#cgroup }" /proc/[0-9]*/cgroup | cut -d/ -f3
+    return ;;
+  esac
   {
     grep -s -e "$1" /proc/self/mountinfo | sed 's/^/own /'
     timeout -s KILL 2 stat -L -c 'root %d:%i %n' /proc/self/root/ /proc/[0-9]*/root/ 2>/dev/null
@@ -35,6 +40,7 @@ end() {
 
 # A mount whose server is gone must not hold up the others.
 freeze() {
+  case $1 in 'cgroup '*) return ;; esac
   grep -s -e "$1" /proc/self/mountinfo | while read -r _ _ _ _ point options _; do
     case $options in rw*) ;; *) continue ;; esac
     printf '%b\n' "$point" >>"$2"

@@ -11,6 +11,7 @@ import { announce, announcementHandler, type AddressAnnouncement, type Post } fr
 import { PolicyEnforcer, type PodName, type PolicyEnforcerDeps } from '../node/policy/enforcer.js';
 import { TABLE_EVENTS } from '../node/policy/nftables.js';
 import { PacketFilter, PacketFilterUnusableError } from '../node/policy/packet-filter.js';
+import { overriding } from '../node/runtime/overriding.js';
 import type { PodIdentity, Runtime, Sandbox } from '../node/runtime/runtime.js';
 import type { NodeServers } from '../cluster/network/node-servers.js';
 import { nodeReference } from './eviction.js';
@@ -150,10 +151,5 @@ export function guarded(runtime: Runtime, policies: Pick<NodePolicies, 'ready'>)
       return runtime.removeSandbox(id);
     },
   };
-  return new Proxy(runtime, {
-    get(target, key) {
-      const value: unknown = Reflect.get(key in own ? own : target, key);
-      return typeof value === 'function' ? value.bind(target) : value;
-    },
-  });
+  return overriding(runtime, own);
 }

@@ -8,7 +8,7 @@ import type { EphemeralContainer, Pod, Secret } from '../../api/types/core-v1.js
 import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { ImageManager, PullPolicy } from '../images/image-manager.js';
-import type { Image, Runtime, Sandbox } from '../runtime/runtime.js';
+import { RuntimeError, type Image, type Runtime, type Sandbox } from '../runtime/runtime.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
 import { VolumeBusyError } from '../volumes/payloads.js';
@@ -369,7 +369,9 @@ const withOnly = (pod: Pod, container: Start['spec']): Pod => ({
   spec: { ...pod.spec, containers: [container], initContainers: [], ephemeralContainers: [] },
 });
 
-const isAwaited = (error: unknown) => error instanceof VolumeError && error.cause instanceof VolumeBusyError;
+const isAwaited = (error: unknown) =>
+  (error instanceof VolumeError && error.cause instanceof VolumeBusyError) ||
+  (error instanceof RuntimeError && error.code === 'ERR_FENCED');
 
 /** The work's result, or undefined as soon as the pod ends. */
 function unlessEnded<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {

@@ -347,6 +347,8 @@ export type RuntimeErrorCode =
   | 'ERR_NOT_FOUND'
   | 'ERR_CREATE_CONTAINER'
   | 'ERR_RUN_CONTAINER'
+  /** The container's namespace may not run on this node now. */
+  | 'ERR_FENCED'
   | 'ERR_SANDBOX'
   | 'ERR_EXEC'
   | 'ERR_RUNTIME';

@@ -70,6 +70,15 @@ export class VolumeGuard {
     return { writers, subvolume };
   }
 
+  /** Until the deadline that this agent or an earlier one has set; undefined without one. */
+  async remainingMs(volume: string): Promise<number | undefined> {
+    checkVolumeName(volume);
+    const file = join(this.directory, `${volume}.hold`);
+    const deadline = Number.parseInt(await readFile(file, 'utf8').catch(() => ''), 10);
+    const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
+    return Number.isNaN(deadline) ? undefined : (deadline - uptime) * 1000;
+  }
+
   async release(volume: string): Promise<void> {
     checkVolumeName(volume);
     await this.turns.take(volume, () => rm(join(this.directory, `${volume}.hold`), { force: true }));

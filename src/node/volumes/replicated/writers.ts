@@ -37,6 +37,10 @@ export async function poolWriters(mount: string, volume: string): Promise<string
   return `/volumes/${escaped(volume)}[/ ].* - btrfs ${escaped(source)} `;
 }
 
+/** The processes of these containers, whatever they mount: runtimes name a container's cgroup by its id. Undefined for none. */
+export const containerWriters = (ids: readonly string[]): string | undefined =>
+  ids.length === 0 ? undefined : `cgroup ${ids.map(escaped).join('\\|')}`;
+
 /** What is mounted at one of these places; undefined when nothing is, or nothing that could be told from the machine's own disk. */
 export async function mountWriters(isPlace: (point: string) => boolean): Promise<string | undefined> {
   const mounts = await ownMounts();

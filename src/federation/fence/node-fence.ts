@@ -1,0 +1,28 @@
+/** The fence of a real machine. */
+import { join } from 'node:path';
+import type { Command } from '../../host/command.js';
+import { VolumeGuard } from '../../node/volumes/replicated/guard.js';
+import { containerWriters } from '../../node/volumes/replicated/writers.js';
+import { NodePermits, type NodePermitsDeps } from '../lease/node-permits.js';
+import { NamespaceFence, type NamespaceFenceDeps } from './namespace-fence.js';
+
+export type NodeFenceDeps = Omit<NodePermitsDeps, 'isWanted' | 'onChange'> &
+  Pick<NamespaceFenceDeps, 'runtime' | 'hasPods'> & { readonly command: Command };
+
+export function nodeFence(deps: NodeFenceDeps, nodeName: string, dataDir: string): NamespaceFence {
+  return new NamespaceFence({
+    ...deps,
+    permits: (hooks) => new NodePermits({ ...deps, ...hooks }, nodeName),
+    // In a directory of its own: the volumes' watcher may be that of an earlier release.
+    guard: (containersOf) =>
+      new VolumeGuard(
+        {
+          command: deps.command,
+          monotonicMs: () => deps.clock.monotonicMs(),
+          writersOf: (namespace) => Promise.resolve(containerWriters(containersOf(namespace))),
+          subvolumeOf: () => Promise.resolve(undefined),
+        },
+        join(dataDir, 'fences'),
+      ),
+  });
+}

@@ -1,0 +1,10 @@
+import type { Runtime } from './runtime.js';
+
+/** The runtime with some of its methods replaced. */
+export const overriding = (runtime: Runtime, own: Partial<Runtime>): Runtime =>
+  new Proxy(runtime, {
+    get(target, key) {
+      const value: unknown = Reflect.get(key in own ? own : target, key);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
