@@ -26,6 +26,9 @@ import type { NodeSettings } from './node-settings.js';
 import { createNodeNetworking } from './node-networking.js';
 import { createRuntime } from './runtime.js';
 import { createKubeletServer } from './kubelet-server.js';
+import { LINKED_IMAGES_PATH } from '../api/federation/node-paths.js';
+import { createFence } from './fence.js';
+import { lazyHandler } from './lazy-handler.js';
 import { createPodManagement } from './pod-management.js';
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
@@ -45,11 +48,15 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const engine = measuredRuntime(await createRuntime(deps, config, nodeName, network), deps);
   const policies =
     network && createPolicies({ ...deps, ...settings, nodes, network, servers, runtime: engine }, nodeName);
-  const runtime = policies ? guarded(engine, policies) : engine;
+  const hasPods = (namespace: string): boolean =>
+    kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
+  // Inside: the permit is checked after all waiting for policies.
+  const fence = createFence({ ...deps, runtime: engine, hasPods }, { nodeName, dataDir: config.dataDir });
+  const runtime = policies ? guarded(fence.runtime, policies) : fence.runtime;
   const volumes = createNodeVolumes({ ...deps, nodes, servers }, { ...config, nodeName });
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
-    { nodes, runtime, volumes, networking, facts, onStatusChange },
+    { nodes, runtime, volumes: { claims: fence.excusing(volumes.claims) }, networking, facts, onStatusChange },
     settings,
   );
   status.on('change', () => registration.refresh());
@@ -59,7 +66,18 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     nodeName,
     (namespace, name) => kubelet.find(namespace, name)?.pod,
   );
-  const handlers = [volumes.handler, ...settings.handlers, ...(policies ? [policies.handler] : []), podLogs.handler];
+  const prefetch = lazyHandler(LINKED_IMAGES_PATH, async () => {
+    const { servePulls } = await import('../federation/images/node-pulls.js');
+    return (request, response) => servePulls(images, request, response);
+  });
+  const handlers = [
+    volumes.handler,
+    volumes.linkedCopies,
+    ...settings.handlers,
+    ...(policies ? [policies.handler] : []),
+    podLogs.handler,
+    prefetch,
+  ];
   const server = createKubeletServer(
     deps,
     { kubelet, runtime, images, facts, volumeUse: volumes.use, handlers },
@@ -82,6 +100,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
       dns,
       ...volumes.services,
       ...(devices ? [devices] : []),
+      fence.service,
       kubelet,
       podLogs.service,
       registration,

@@ -6,6 +6,7 @@ import { blobsOf, recordOf } from '../api/registry/records.js';
 import type { ConfigMap } from '../api/types/core-v1.js';
 import { DistributionApi } from '../admin/registry/handlers.js';
 import { Uploads } from '../admin/registry/uploads.js';
+import type { OwnRegistry } from '../federation/images/registry-copies.js';
 import { BlobStore } from '../node/images/registry/blob-store.js';
 import { Catalog } from '../node/images/registry/catalog.js';
 import { BlobKeeper } from '../node/images/registry/keeper.js';
@@ -59,9 +60,16 @@ export function registryParts(deps: NodeDeps, settings: RegistrySettings, direct
     'skein_registry_missing_blobs',
     'Blobs that this peer is to keep and could not fetch',
   );
+  const handlers = new DistributionApi({ catalog, store, blobs, uploads, reader }, config.registryGigabytes * 2 ** 30);
+  const own: OwnRegistry = {
+    ...reader,
+    addBlob: (namespace, blob, content) => handlers.addBlob(namespace, blob, content),
+    addManifest: (push) => handlers.addManifest(push),
+  };
   return {
     blobs,
-    handlers: new DistributionApi({ catalog, store, blobs, uploads, reader }, config.registryGigabytes * 2 ** 30),
+    handlers,
+    own,
     locate: (image: string, namespace: string) => locateImage(reader, loopback, image, namespace),
     sweep: async (records: readonly ConfigMap[]) => missing.set(await keeper.sweep(blobsOf(records.map(recordOf)))),
     async stop() {

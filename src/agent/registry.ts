@@ -21,6 +21,8 @@ const SWEEP_MS = 60_000;
 export interface Registry {
   readonly service: Service;
   readonly handlers: () => Promise<RegistryHandlers>;
+  /** For copies from and to linked clusters. */
+  readonly own: () => Promise<RegistryParts['own']>;
   /** For the kubelet's server. */
   readonly blobHandler: ExtraHandler;
   readonly images: ClusterImages;
@@ -62,6 +64,7 @@ export function createRegistry(
   return {
     service: new ServiceGroup('registry', [keeper, records, loaded], deps.log),
     handlers: async () => (await load()).handlers,
+    own: async () => (await load()).own,
     blobHandler(request, response) {
       if (request.url?.startsWith(BLOB_PREFIX) !== true) return false;
       load().then(

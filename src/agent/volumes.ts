@@ -2,6 +2,7 @@
 import { request as httpsRequest } from 'node:https';
 import { launchedCommand } from '../host/launcher.js';
 import type { Service } from '../base/lifecycle.js';
+import { LINKED_VOLUMES_PATH } from '../api/federation/node-paths.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../api/storage/snapshots.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
@@ -21,12 +22,13 @@ import { objectSource } from '../node/volumes/object-source.js';
 import { MachinePool } from '../node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
 import { transferHandler, type NodeRequest } from '../node/volumes/replicated/transfer.js';
-import { recordUse } from '../node/volumes/replicated/volume-users.js';
+import { recordUse, volumeUsers } from '../node/volumes/replicated/volume-users.js';
 import { mountWriters } from '../node/volumes/replicated/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
 import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
+import { lazyHandler } from './lazy-handler.js';
 import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { NodeDeps } from './kubelet.js';
 import { workerOf } from '../api/workers/nodes.js';
@@ -39,6 +41,8 @@ export interface NodeVolumes {
   readonly services: readonly Service[];
   /** Volumes on their way between machines, and as archives. */
   readonly handler: ExtraHandler;
+  /** Copies from and for linked clusters. */
+  readonly linkedCopies: ExtraHandler;
 }
 
 export interface NodeVolumesDeps extends NodeDeps {
@@ -130,7 +134,17 @@ export function createNodeVolumes(
     loaded: (volume) => replicated.loaded(volume),
   });
   const usage = new VolumeUsage({ ...known, has, otherUse: (volume) => csi.use(volume) }, nodeName);
+  const stateOf = async (volume: string) => {
+    if (!(await has(volume))) return 'absent';
+    if (!(await volumeUsers(dataDir)).has(volume)) return 'idle';
+    // Without its lease, this node may be cut off from the one that writes now.
+    return replicated.leases.holding().has(volume) ? 'used' : 'absent';
+  };
   return {
+    linkedCopies: lazyHandler(LINKED_VOLUMES_PATH, async () => {
+      const { copyServer } = await import('../federation/volumes/node-transport.js');
+      return copyServer({ ...known, stateOf });
+    }),
     claims: new ClaimVolumes({
       ...known,
       csi,
@@ -158,7 +172,7 @@ export function createNodeVolumes(
 }
 
 /** Requests to the kubelet of a node. */
-function nodeRequest({ servers }: NodeVolumesDeps): NodeRequest {
+export function nodeRequest({ servers }: Pick<NodeVolumesDeps, 'servers'>): NodeRequest {
   return (node, method, path, signal) => {
     const server = servers.kubelet(node);
     if (!server) throw new Error(`no address is known for node ${node}`);

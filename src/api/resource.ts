@@ -21,6 +21,7 @@ export const ENDPOINTS = ref('', 'v1', 'endpoints', 'Endpoints');
 export const CONFIGMAPS = ref('', 'v1', 'configmaps', 'ConfigMap');
 export const SECRETS = ref('', 'v1', 'secrets', 'Secret');
 export const SERVICEACCOUNTS = ref('', 'v1', 'serviceaccounts', 'ServiceAccount');
+export const RESOURCEQUOTAS = ref('', 'v1', 'resourcequotas', 'ResourceQuota');
 export const EVENTS = ref('', 'v1', 'events', 'Event');
 export const DEPLOYMENTS = ref('apps', 'v1', 'deployments', 'Deployment');
 export const HORIZONTALPODAUTOSCALERS = ref('autoscaling', 'v2', 'horizontalpodautoscalers', 'HorizontalPodAutoscaler');

@@ -1,10 +1,11 @@
 /** Answers the OCI distribution API. Requests have been authorized by their routes. */
 import type { OutgoingHttpHeaders } from 'node:http';
+import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { badRequest } from '../../api/errors.js';
 import { dns1123Label } from '../../api/names.js';
 import { RegistryError } from '../../api/registry/errors.js';
-import { MAX_MANIFEST_BYTES } from '../../api/registry/manifest.js';
+import { MAX_MANIFEST_BYTES, type Descriptor } from '../../api/registry/manifest.js';
 import { isDigest } from '../../api/registry/names.js';
 import { parseRegistryPath, REGISTRY_ROOT, type RegistryPath } from '../../api/registry/paths.js';
 import { blobsOf } from '../../api/registry/records.js';
@@ -12,7 +13,7 @@ import { bodyOf } from '../../control/apiserver/http/exchange.js';
 import { sendJson } from '../../control/apiserver/http/response.js';
 import type { RouteCall } from '../../control/apiserver/http/routes.js';
 import { headersOf, type Content, type RegistryReader } from '../../node/images/registry/reader.js';
-import { publish, type PublisherDeps } from './publisher.js';
+import { publish, type PublisherDeps, type Push } from './publisher.js';
 import type { RegistryHandlers } from './routes.js';
 
 /** Requests with a body hold no seat of the API's fair queuing, and each may keep a manifest in memory. */
@@ -67,6 +68,29 @@ export class DistributionApi implements RegistryHandlers {
         sizeBytes: sum(blobsOf([record]).values()),
       }));
     await sendJson(request, response, 200, { items });
+  }
+
+  /** As an upload does, for a blob from elsewhere than a request. */
+  async addBlob(namespace: string, { digest, size }: Descriptor, content: Readable): Promise<void> {
+    const { uploads, catalog } = this.deps;
+    await catalog.uidOf(namespace);
+    const checkQuota = await this.quotaOf(namespace);
+    const id = await uploads.begin(namespace);
+    try {
+      await uploads.use(namespace, id, async (blob) => {
+        await blob.append(content, (written) => {
+          if (written > size) throw new RegistryError('SIZE_INVALID', `${digest} is larger than ${size} bytes`);
+          checkQuota();
+        });
+        await uploads.end(namespace, id, digest);
+      });
+    } finally {
+      await uploads.end(namespace, id);
+    }
+  }
+
+  addManifest(push: Push): Promise<unknown> {
+    return publish(this.deps, push);
   }
 
   private async write(call: RouteCall, path: RegistryPath): Promise<void> {

@@ -269,6 +269,8 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   return controller;
 }
 
+export { volumeFor };
+
 const nameFor = ({ metadata }: PersistentVolumeClaim) => `pvc-${metadata.uid}`;
 
 const grows = (claim: PersistentVolumeClaim) =>

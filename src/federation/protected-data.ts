@@ -1,0 +1,53 @@
+/** The volumes and images of protected namespaces, put together. */
+import { ServiceGroup, type Service } from '../base/lifecycle.js';
+import type { NodeRequest } from '../node/volumes/replicated/transfer.js';
+import { pullOn } from './images/node-pulls.js';
+import { Prefetcher } from './images/prefetcher.js';
+import { imageServer, type OwnRegistry } from './images/registry-copies.js';
+import type { FederationEnvironment } from './part.js';
+import type { ProtectedData } from './protection/data.js';
+import { copyNodes } from './volumes/node-transport.js';
+import { ProtectedVolumes } from './volumes/protected-volumes.js';
+import { volumeServer } from './volumes/volume-server.js';
+
+export interface DataAccess {
+  /** To the kubelet port of a node. */
+  readonly request: NodeRequest;
+  /** Loads the cluster's own registry. */
+  readonly registry: () => Promise<OwnRegistry>;
+}
+
+/** Answers standbys. For every peer. */
+export const dataServers = (environment: FederationEnvironment, { request, registry }: DataAccess): Service =>
+  new ServiceGroup(
+    'protected-data',
+    [volumeServer(environment, copyNodes(request)), imageServer(environment, registry)],
+    environment.log,
+  );
+
+/** For one term of the `controllers` role; `stop` ends the transfers that it has begun. */
+export function protectedData(
+  environment: FederationEnvironment,
+  { request, registry }: DataAccess,
+): ProtectedData & Pick<Service, 'stop'> {
+  const volumes = new ProtectedVolumes({ ...environment, nodes: copyNodes(request) });
+  const images = new Prefetcher({ ...environment, pullOn: pullOn(request), registry });
+  return {
+    offer: (scope, claims, final) => volumes.offer(scope, claims, final),
+    follow: (scope, claims) => volumes.follow(scope, claims),
+    demote: (scope) => volumes.demote(scope),
+    prefetch: (namespace, references, pullSecrets) => images.prefetch(namespace, references, pullSecrets),
+    promote(scope, claims) {
+      images.forget(scope.namespace);
+      return volumes.promote(scope, claims);
+    },
+    release(namespace) {
+      images.forget(namespace);
+      return volumes.release(namespace);
+    },
+    stop() {
+      images.stop();
+      return volumes.stop();
+    },
+  };
+}
