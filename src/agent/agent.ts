@@ -51,6 +51,7 @@ import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from './run-options.js';
 import { createRegistry } from './registry.js';
+import { nodeRequest } from './volumes.js';
 import { kubernetesIp } from './service-addresses.js';
 import { plainStartError, surviveUncaughtErrors } from './start-errors.js';
 import { createWorkers, workerAddresses } from './workers.js';
@@ -251,6 +252,8 @@ async function assemble(
     clusterId: identity.clusterId,
     mesh: mesh.peerMesh,
     tls: () => certificates.tls,
+    request: nodeRequest(sites),
+    registry: images.own,
   });
   const server = api.createServer(
     {

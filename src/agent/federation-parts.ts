@@ -6,11 +6,14 @@ import { LinkManager, type LinkManagerDeps } from '../federation/links/link-mana
 import { keepRecords } from '../federation/links/record-keeper.js';
 import { SecretStore } from '../federation/links/secret-store.js';
 import type { FederationPart } from '../federation/part.js';
+import { dataServers, protectedData, type DataAccess } from '../federation/protected-data.js';
+import { protectionPart } from '../federation/protection/part.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
 import type { AgentConfig } from './config.js';
 import type { NodeDeps } from './kubelet.js';
 
-export interface FederationSettings extends Pick<LinkManagerDeps, 'clusterId' | 'nodeName' | 'tls' | 'addresses'> {
+export interface FederationSettings
+  extends DataAccess, Pick<LinkManagerDeps, 'clusterId' | 'nodeName' | 'tls' | 'addresses'> {
   readonly config: AgentConfig;
   readonly mesh: PeerMesh;
 }
@@ -28,6 +31,8 @@ export function federationParts(deps: NodeDeps, settings: FederationSettings): F
   const parts: readonly FederationPart[] = [
     { whileElected: (term) => keepRecords(term, links), warnings: () => links.warnings() },
     { whileElected: (term) => keepInventory(term, links) },
+    { onEveryPeer: (environment) => dataServers(environment, settings) },
+    protectionPart({ data: (term) => protectedData(term, settings) }),
   ];
   const servicesOf = (when: 'onEveryPeer' | 'whileElected', base: NodeDeps) =>
     parts.flatMap((part) => part[when]?.({ ...base, links, nodeName: settings.nodeName }) ?? []);

@@ -10,6 +10,7 @@ import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { silentLogger, type Logger } from '../base/log.js';
 import { noMetrics } from '../base/metrics.js';
 import { systemRandom, uuid } from '../base/random.js';
+import { serveLeases } from '../federation/lease/witness.js';
 import { isAddress, validItems, MAX_ADDRESSES } from '../federation/links/description.js';
 import { FileStore } from '../federation/links/file-store.js';
 import { LinkManager } from '../federation/links/link-manager.js';
@@ -74,7 +75,12 @@ export async function startWitness(options: WitnessOptions): Promise<Pick<Servic
   await store.update(IDENTITY, (identity) => ({ ...(identity as object), addresses }));
   const { links, tls } = await open(log, store);
   const listener = new LinkListener((carrier) => links.accept(carrier), { ...options, tls });
-  const services = [links, keepRecords(base, links), listener];
+  const services = [
+    links,
+    keepRecords(base, links),
+    serveLeases({ links, directory: join(dataDir, 'leases') }),
+    listener,
+  ];
   const group = new ServiceGroup('witness', services, log);
   await group.start();
   log.info('ready', { witness: links.clusterId, addresses: addresses.join(',') });

@@ -25,11 +25,8 @@ export const dataServers = (environment: FederationEnvironment, { request, regis
     environment.log,
   );
 
-/** For one term of the `controllers` role; `stop` ends the transfers that it has begun. */
-export function protectedData(
-  environment: FederationEnvironment,
-  { request, registry }: DataAccess,
-): ProtectedData & Pick<Service, 'stop'> {
+/** For one term of the `controllers` role. */
+export function protectedData(environment: FederationEnvironment, { request, registry }: DataAccess): ProtectedData {
   const volumes = new ProtectedVolumes({ ...environment, nodes: copyNodes(request) });
   const images = new Prefetcher({ ...environment, pullOn: pullOn(request), registry });
   return {

@@ -67,4 +67,6 @@ export interface ProtectedData {
   prefetch(namespace: string, images: readonly string[], pullSecrets: readonly string[]): Promise<readonly string[]>;
   /** The protection has ended: drops copies that no claim uses. Volumes of claims and kept snapshots stay. */
   release(namespace: string): Promise<Pending>;
+  /** The role's term has ended: aborts what was begun in it. */
+  stop?(): Promise<void>;
 }

@@ -1,4 +1,5 @@
 /** Protected namespaces as a part of federation. */
+import { ServiceGroup } from '../../base/lifecycle.js';
 import { conditionOf, PROTECTIONS, SERVING, STANDBY_READY, type Protection } from '../../api/federation/protection.js';
 import { Informer } from '../../client/informer.js';
 import type { FederationEnvironment, FederationPart } from '../part.js';
@@ -57,7 +58,11 @@ export function protectionPart(options: {
         },
       };
     },
-    whileElected: (environment) => protectionController(environment, options.data(environment)),
+    whileElected(environment) {
+      const data = options.data(environment);
+      const transfers = { name: 'transfers', start: () => Promise.resolve(), stop: async () => data.stop?.() };
+      return new ServiceGroup('protection', [transfers, protectionController(environment, data)], environment.log);
+    },
     warnings: () => protections?.list().flatMap(warningsOf) ?? [],
   };
 }

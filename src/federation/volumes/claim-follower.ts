@@ -46,7 +46,7 @@ const RETRY_MS = 1_000;
 /** A snapshot flushes all that was written to the volume. */
 const TAKE_TIMEOUT_MS = 90_000;
 /** Pulls begin only when the caller comes by; one that is nearly due does not wait for the next time. */
-const EARLY_MS = 700;
+const EARLY_MS = 2_500;
 /** How often the node is told that an unchanged copy is still current. Only a later holder of the role reads that. */
 const CONFIRM_MS = 60_000;
 
@@ -74,14 +74,14 @@ export class ClaimFollower {
     const { node, source } = pull;
     if (this.running) return this.running.node === node ? undefined : this.running.abort.abort();
     const beganMs = clock.monotonicMs();
-    if (beganMs < this.nextMs - EARLY_MS && source.final === this.finalAsked) return;
+    if (beganMs < this.nextMs && source.final === this.finalAsked) return;
     this.finalAsked = source.final;
     const abort = new AbortController();
     const done = this.pull(pull, abort.signal)
       .then(() => {
         this.failure = undefined;
         const isAwaited = source.final !== undefined && this.copy?.id !== source.final;
-        this.nextMs = beganMs + (isAwaited ? RETRY_MS : source.syncMs);
+        this.nextMs = beganMs + (isAwaited ? 0 : source.syncMs - EARLY_MS);
       })
       .catch((error: unknown) => {
         const text = errorText(error).slice(0, 500);
