@@ -152,6 +152,8 @@ const checkVolume: Check = (attributes, { name: node }, lookups) => {
   }
   const volume = object as PersistentVolume;
   const { metadata, spec } = volume;
+  // A second attempt, from before the worker has seen the first, fails as AlreadyExists.
+  if (lookups.get('', 'persistentvolumes', '', metadata.name ?? '')) return undefined;
   const { namespace = '', name = '', uid } = spec?.claimRef ?? {};
   const claim = lookups.get('', 'persistentvolumeclaims', namespace, name) as PersistentVolumeClaim | undefined;
   const isAsked = claim && claim.metadata.uid === uid && provisionerOf(claim) === node && !claim.spec?.volumeName;

@@ -10,6 +10,7 @@ import type { Labels, Metrics } from '../../../base/metrics.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import { takesVolumeCopies } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 import { CopyTracker } from './copy-tracker.js';
@@ -252,7 +253,7 @@ export class Replicator implements Service {
       if (targets.length === 0 && (!leaving || awaited.length > 0)) {
         // The first machine that is back gets its copy at once.
         if (copies > 0) state.nextMs = began;
-        return;
+        return await this.dropWorkers(volume);
       }
       const snapshots = await this.deps.snapshots();
       const { quiet } = state;
@@ -293,6 +294,19 @@ export class Replicator implements Service {
     } catch (error) {
       log.warn('failed to replicate a volume', { volume: name, error: errorText(error) });
     }
+  }
+
+  /** A worker may fetch the volume for as long as it is listed, so it goes even if no other machine can take its place. */
+  private async dropWorkers(volume: PersistentVolume): Promise<void> {
+    const others = nodesOfVolume(volume).filter((home) => home !== this.node);
+    const kept = others.filter((home) => takesVolumeCopies(this.deps.nodes.get('', home)));
+    if (kept.length === others.length || !(await this.deps.isHere(volume.metadata.name ?? ''))) return;
+    const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+    await this.noteHomes(
+      volume,
+      kept,
+      kept.filter((home) => !behind.includes(home)),
+    );
   }
 
   private noteCopy(state: Progress, takenMs: number): void {

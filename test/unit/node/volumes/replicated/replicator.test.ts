@@ -161,6 +161,13 @@ describe('copies of volumes', () => {
     assert.deepEqual(arrived, [1, 2]);
   });
 
+  it('end at a worker that the pod has left, even if no other machine takes them', async () => {
+    await client.patch(PERSISTENTVOLUMES, '', 'v', 'merge', { metadata: { annotations: { [COPIES]: 'a,b' } } });
+    other = { ...node('True'), metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker' } } };
+    await pass(2_000);
+    assert.deepEqual([arrived, notes()?.[COPIES]], [[], 'a']);
+  });
+
   it('are as good as new while nothing is written, which is not believed for ever', async () => {
     other = node('True');
     isWritten = false;
