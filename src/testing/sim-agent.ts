@@ -11,6 +11,7 @@ import { createStore, type StoreSettings } from '../agent/store.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { KindRegistry } from '../api/schema/registry.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
+import type { Service } from '../base/lifecycle.js';
 import { noMetrics } from '../base/metrics.js';
 import type { Client } from '../client/client.js';
 import { Informer } from '../client/informer.js';
@@ -21,6 +22,7 @@ import { ResourceMetrics } from '../control/apiserver/resourcemetrics/resource-m
 import { UsageSampler, type KubeletReader } from '../control/apiserver/resourcemetrics/sampler.js';
 import type { StatsSummary } from '../control/apiserver/resourcemetrics/usage.js';
 import type { MeshView } from '../agent/mesh.js';
+import type { Runtime } from '../node/runtime/runtime.js';
 import { ClaimVolumes } from '../node/volumes/claims/claim-volumes.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
 import { Membership } from '../p2p/membership.js';
@@ -39,11 +41,27 @@ export interface SimAgent extends SimProcess {
   readonly client: Client;
 }
 
+export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 'replica'> {
+  readonly machine: SimMachine;
+  readonly runtime: Runtime;
+  readonly clientFor: ReturnType<typeof fencedClients>;
+  readonly hasPods: (namespace: string) => boolean;
+}
+
+export interface Extension {
+  /** Started before the kubelet. */
+  readonly services: readonly Service[];
+  /** What the kubelet uses. */
+  readonly runtime: Runtime;
+}
+
 export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' | 'settings' | 'documentLimits'> {
   /** Differences from an agent's default configuration. */
   readonly settings?: Partial<StoreSettings & ControlPlaneSettings>;
   /** What the pods of a machine use of its processors, each, in thousandths; nothing unless told. */
   readonly cpuOfPods?: (machine: string) => number;
+  /** Adds parts to each agent. */
+  readonly extend?: (parts: ExtensionParts) => Extension;
   /** Asked at each start: another process to run on the peer's disk in place of the agent. */
   readonly instead?: (parts: ProcessParts) => SimProcess | undefined;
 }
@@ -55,6 +73,7 @@ function createAgent(
   machine: SimMachine,
   { kubelets, ...surroundings }: Surroundings,
   settings: WholeClusterOptions['settings'],
+  extend: WholeClusterOptions['extend'],
 ): SimAgent {
   const { id, clock, random, log, transport, disk, mayFound } = parts;
   const base = { clock, random, log, metrics: noMetrics };
@@ -110,11 +129,14 @@ function createAgent(
     },
     id,
   );
+  const runtime = runtimeOn(machine.runtime, clock);
+  const hasPods = (namespace: string): boolean => kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
+  const extension = extend?.({ ...parts, client: api.client, clientFor: api.clientFor, replica, machine, runtime, hasPods });
   const { kubelet, registration } = createKubelet(
     {
       ...node,
       nodes,
-      runtime: runtimeOn(machine.runtime, clock),
+      runtime: extension?.runtime ?? runtime,
       machine: facts,
       files: (sources) => new SimFiles(machine.files, sources),
       claims: new ClaimVolumes({
@@ -137,7 +159,8 @@ function createAgent(
       isCurrent: () => replica.view !== undefined,
     },
   );
-  const services = [pipeline.followers, ...control, nodes, provisioner, claims, volumes, kubelet, registration];
+  const added = extension?.services ?? [];
+  const services = [pipeline.followers, ...control, ...added, nodes, provisioner, claims, volumes, kubelet, registration];
   return { membership, replica, services, client: api.client };
 }
 
@@ -148,11 +171,11 @@ export class WholeCluster {
   /** Nanoseconds that each pod of a machine has used, which only grow. */
   private readonly processorTime = new Map<string, { readonly atMs: number; readonly used: number }>();
 
-  constructor({ settings = {}, cpuOfPods = () => 0, instead, ...options }: WholeClusterOptions) {
+  constructor({ settings = {}, cpuOfPods = () => 0, instead, extend, ...options }: WholeClusterOptions) {
     const process = (parts: ProcessParts) => {
       const machine = this.machineOf(parts.id);
       machine.powered = true;
-      const agent = createAgent(parts, machine, this.surroundingsOf(parts, cpuOfPods), settings);
+      const agent = createAgent(parts, machine, this.surroundingsOf(parts, cpuOfPods), settings, extend);
       this.agents.set(parts.id, agent);
       return agent;
     };

@@ -60,6 +60,8 @@ export interface SimProcess {
 export interface SimClusterOptions {
   readonly seed: number;
   readonly peers: number;
+  /** Given when several clusters share their time. */
+  readonly clock?: SimClock;
   /** Of these the last are witnesses; none unless told. */
   readonly witnesses?: number;
   /** How links behave. */
@@ -297,7 +299,7 @@ export class SimPeer {
 }
 
 export class SimCluster {
-  readonly clock = new SimClock();
+  readonly clock: SimClock;
   readonly random: Random;
   readonly network: SimNetwork;
   /** The machines that belong to the cluster. */
@@ -309,6 +311,7 @@ export class SimCluster {
   onStart: ((peer: SimPeer, life: Life) => void) | undefined;
 
   constructor(readonly options: SimClusterOptions) {
+    this.clock = options.clock ?? new SimClock();
     this.random = seededRandom(options.seed);
     this.policies = policiesOf(options);
     const network = { clock: this.clock, random: this.random, relays: options.relays === true };

@@ -1,0 +1,183 @@
+/** Protected namespaces on whole simulated agents: failover, return, planned moves and their end. `SEED=1` prints the agents' logs. */
+import assert from 'node:assert/strict';
+import { PROTECTIONS, SERVING } from '../../src/api/federation/protection.js';
+import { DEPLOYMENTS, LEASES, PERSISTENTVOLUMECLAIMS, SECRETS, SERVICES, STATEFULSETS } from '../../src/api/resource.js';
+import { WITNESS, type SimSite } from '../../src/testing/sim-federation.js';
+import { EXCLUSIVE, SHOP, within, World } from './federation/world.js';
+
+const SMALL = { a: 1, b: 1 };
+const phaseOf = (world: World, site: SimSite) => world.protection(site)?.status?.phase;
+const uidsIn = (world: World, site: SimSite) =>
+  [DEPLOYMENTS, STATEFULSETS, SECRETS, SERVICES, PERSISTENTVOLUMECLAIMS].flatMap((kind) => world.list(site, kind).map(({ metadata }) => metadata.uid));
+
+describe('a protected namespace', function () {
+  this.timeout(300_000);
+
+  for (const spec of [{ mode: 'Available' }, EXCLUSIVE] as const) {
+    it(`runs in the standby within 45 s of the home's death, and moves back without loss (${spec.mode})`, () =>
+      within(new World(1, SMALL), async (world) => {
+        const { a, b } = world;
+        await world.open(spec);
+        await world.settleAt(a);
+        assert.match(world.message(a), /^ready to take over, data \d+ s old$/);
+        assert.deepEqual(uidsIn(world, b), [], 'the standby has nothing that a controller could see');
+        const [claim] = world.list(a, PERSISTENTVOLUMECLAIMS);
+        await world.powerOff(a);
+        const atDeath = a.volume.rows;
+        const tookMs = await world.until('the failover', () => world.running(b).length === 3);
+        assert.ok(tookMs > 24_000 && tookMs < 45_000, `${tookMs} ms`);
+        assert.ok(b.volume.rows.includes(0), 'with the data');
+
+        await world.powerOn(a);
+        await world.settleAt(b);
+        assert.deepEqual(a.volume.kept[0]?.slice(0, atDeath.length), atDeath, 'unsent rows are kept');
+        assert.deepEqual(uidsIn(world, a), [claim?.metadata.uid], 'only the claim stays, although its StatefulSet deletes claims');
+
+        const before = world.written.length;
+        await world.request(b, { to: 'Peer' });
+        await world.settleAt(a);
+        assert.deepEqual(a.volume.rows.filter((row) => row >= before), world.written.slice(before));
+        assert.equal(world.protection(a)?.status?.epoch, 3);
+        assert.deepEqual(world.names(a, SECRETS), ['password']);
+        if (spec.mode === 'Exclusive') world.assertNeverTwice();
+      }));
+  }
+
+  it('loses nothing in a cut of an hour, and keeps running without its standby or without its witness', () =>
+    within(new World(2, SMALL), async (world) => {
+      const { a, b, internet, clock } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      const copies = () => world.list(b, SECRETS, 'kube-system');
+      const [uids, dormant, beganMs, rows] = [uidsIn(world, a), copies(), clock.monotonicMs(), a.volume.rows.length];
+      assert.equal(dormant.length, 1);
+      world.killWitness();
+      await clock.run(90_000);
+      assert.match(world.message(a), /^the third site fails/);
+      world.startWitness();
+      await world.settleAt(a);
+      internet.cut('a', 'b');
+      await clock.run(3_600_000);
+      assert.match(world.message(b), /^cluster a does not answer/);
+      assert.deepEqual([uidsIn(world, a), copies()], [uids, dormant]);
+      assert.equal(a.volume.rows.length - rows, Math.round((clock.monotonicMs() - beganMs) / 500), 'it never stopped');
+
+      await world.powerOff(a);
+      await clock.run(60_000);
+      assert.match(world.message(b, SERVING), /^the home is silent, but the copy was 3\d\d\d s old/);
+      internet.heal();
+      await world.powerOn(a);
+      await world.settleAt(a);
+      assert.deepEqual(uidsIn(world, a), uids);
+      world.assertNeverTwice();
+    }));
+
+  it('runs in both clusters during a partition unless it is exclusive, and the old home yields afterwards', () =>
+    within(new World(3, SMALL), async (world) => {
+      const { a, b, internet } = world;
+      await world.open();
+      await world.settleAt(a);
+      internet.cut('a', 'b');
+      await world.until('both run', () => world.running(a).length === 3 && world.running(b).length === 3);
+      internet.heal();
+      await world.settleAt(b);
+      const surviving = new Set([...a.volume.kept.flat(), ...b.volume.rows]);
+      assert.deepEqual(world.written.filter((row) => !surviving.has(row)), []);
+    }));
+
+  for (const guards of [true, false]) {
+    it(guards ? 'is stopped in a home whose agents hang' : 'is seen to run twice if nothing kills the containers of a hung agent', () =>
+      within(new World(4, SMALL, { guards }), async (world) => {
+        await world.open(EXCLUSIVE);
+        await world.settleAt(world.a);
+        for (const peer of world.a.sim.peers) peer.freeze(60_000);
+        await world.settleAt(world.b);
+        assert.equal(world.twiceAtMs === undefined, guards);
+      }),
+    );
+  }
+
+  it('fails over when only a minority of the home is left, with a cluster as the third site', () =>
+    within(new World(5, { a: 3, b: 1, c: 1 }), async (world) => {
+      const { a, b } = world;
+      await world.open({ mode: 'Exclusive', witness: 'c' });
+      await world.settleAt(a);
+      for (const peer of a.sim.peers.slice(1)) await a.sim.until(a.cluster.losePower(peer));
+      await world.until('the failover', () => world.running(b).length === 3, 45_000);
+      await world.powerOn(a);
+      await world.settleAt(b);
+      world.assertNeverTwice();
+    }));
+
+  it('moves only on command without a third site, and a returning home starts nothing until it knows', () =>
+    within(new World(6, SMALL), async (world) => {
+      const { a, b, internet, clock } = world;
+      await world.open({ mode: 'Exclusive' });
+      await world.settleAt(a);
+      assert.match(world.message(b), /^ready to take over on command/);
+      internet.cut('a', 'b');
+      await clock.run(90_000);
+      assert.deepEqual([world.running(a).length, world.running(b).length], [3, 0]);
+      await world.powerOff(a);
+      await world.request(b, { to: 'Here', force: true });
+      await world.until('the forced start', () => world.running(b).length === 3);
+      await world.powerOn(a);
+      await clock.run(90_000);
+      assert.match(world.message(a, SERVING), /^pods may not run until/);
+      internet.heal();
+      await world.settleAt(b);
+      // The home answers, so this is a planned move.
+      await world.request(a, { to: 'Here', force: true });
+      await world.settleAt(a);
+      assert.deepEqual(b.volume.kept, []);
+      world.assertNeverTwice();
+    }));
+
+  it('stays when a move is aborted, and resumes a move that a power failure interrupts', () =>
+    within(new World(7, SMALL), async (world) => {
+      const { a, b } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      const stall = async () => {
+        b.volume.isCopying = false;
+        await world.request(b, { to: 'Here' });
+        await world.until('the handover waits', () => /^waiting for the standby/.test(world.message(a, SERVING)));
+        assert.deepEqual([phaseOf(world, a), world.running(a), world.running(b)], ['HandingOver', [], []]);
+      };
+      await stall();
+      await world.request(a, { to: 'Here' });
+      await world.until('it runs again', () => world.running(a).length === 3);
+      b.volume.isCopying = true;
+      await world.clock.run(30_000);
+      await world.settleAt(a);
+      assert.equal(world.protection(a)?.status?.epoch, 1);
+
+      await stall();
+      await world.powerOff(a);
+      await world.powerOn(a);
+      b.volume.isCopying = true;
+      await world.settleAt(b);
+      assert.deepEqual(b.volume.rows, world.written);
+      world.assertNeverTwice();
+    }));
+
+  it('stays fenced until the standby has dropped its copy, and then runs on unprotected', () =>
+    within(new World(8, SMALL), async (world) => {
+      const { a, b, internet, clock } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      internet.cut('a', 'b');
+      await world.write(a, (client) => client.delete(PROTECTIONS, '', SHOP));
+      await clock.run(60_000);
+      assert.ok(world.protection(a));
+      internet.heal();
+      const traces = (site: SimSite) =>
+        [SECRETS, LEASES].flatMap((kind) => world.list(site, kind, 'kube-system')).filter(({ metadata }) => /^(protection|register)-/.test(metadata.name ?? ''));
+      await world.until('nothing is left', () => [a, b].every((site) => !world.protection(site) && traces(site).length === 0));
+      assert.equal(world.registers.size, 0);
+      internet.isolate('a');
+      internet.isolate(WITNESS);
+      await clock.run(60_000);
+      assert.deepEqual([world.running(a).length, world.running(b).length], [3, 0]);
+    }));
+});
