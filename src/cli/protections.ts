@@ -24,6 +24,18 @@ export async function requireProtection(client: Client, namespace: string): Prom
   return protection;
 }
 
+/** To the other cluster a removed link looks like the death of this one. */
+export async function refuseIfProtecting(client: Client, link: string): Promise<void> {
+  const list = await client.list<Protection>(PROTECTIONS).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
+  const name = list?.items.find(({ spec }) => spec.peer === link)?.metadata.name;
+  if (name === undefined) return;
+  throw new CliError(
+    `link "${link}" protects the namespace "${name}", which would fail over: run "skein unprotect ${name}" first`,
+  );
+}
+
 export function durationOf(flag: string, text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined) throw new UsageError(`${flag} takes a duration such as 90s or 5m, not "${text}"`);

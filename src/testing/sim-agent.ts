@@ -130,8 +130,17 @@ function createAgent(
     id,
   );
   const runtime = runtimeOn(machine.runtime, clock);
-  const hasPods = (namespace: string): boolean => kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
-  const extension = extend?.({ ...parts, client: api.client, clientFor: api.clientFor, replica, machine, runtime, hasPods });
+  const hasPods = (namespace: string): boolean =>
+    kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
+  const extension = extend?.({
+    ...parts,
+    client: api.client,
+    clientFor: api.clientFor,
+    replica,
+    machine,
+    runtime,
+    hasPods,
+  });
   const { kubelet, registration } = createKubelet(
     {
       ...node,
@@ -160,7 +169,17 @@ function createAgent(
     },
   );
   const added = extension?.services ?? [];
-  const services = [pipeline.followers, ...control, ...added, nodes, provisioner, claims, volumes, kubelet, registration];
+  const services = [
+    pipeline.followers,
+    ...control,
+    ...added,
+    nodes,
+    provisioner,
+    claims,
+    volumes,
+    kubelet,
+    registration,
+  ];
   return { membership, replica, services, client: api.client };
 }
 

@@ -47,10 +47,13 @@ class SimGuard {
   ) {}
 
   async check(): Promise<void> {
-    const due = [...this.holds.values()].flatMap(({ untilMs, ids }) => (untilMs <= this.clock.monotonicMs() ? ids : []));
+    const due = [...this.holds.values()].flatMap(({ untilMs, ids }) =>
+      untilMs <= this.clock.monotonicMs() ? ids : [],
+    );
     if (due.length === 0) return;
     const { runtime } = this.machine;
-    for (const { id, state } of (await runtime.list()).containers) if (state === 'running' && due.includes(id)) runtime.crash(id);
+    for (const { id, state } of (await runtime.list()).containers)
+      if (state === 'running' && due.includes(id)) runtime.crash(id);
   }
 
   readonly forAgent: NamespaceFenceDeps['guard'] = (containersOf) => ({

@@ -62,7 +62,9 @@ export class SimLinks implements Links {
     readonly clock: PeerClock,
   ) {
     this.ends = [clusterId, `${clusterId}/${machine}`];
-    this.links = Object.entries(internet.sites).flatMap(([name, kind]) => (name === clusterId ? [] : [new SimLink(this, name, kind)]));
+    this.links = Object.entries(internet.sites).flatMap(([name, kind]) =>
+      name === clusterId ? [] : [new SimLink(this, name, kind)],
+    );
     this.aliveAtMs = internet.clock.monotonicMs();
     internet.processes.set(`${clusterId}/${machine}`, this);
     clock.interval(HEARTBEAT_MS, () => {
@@ -187,6 +189,8 @@ class SimLink implements Link {
 
   private answering(): SimLinks[] {
     const { own } = this;
-    return this.others().filter((other) => other.isAlive && own.internet.reaches(own, other) && own.internet.reaches(other, own));
+    return this.others().filter(
+      (other) => other.isAlive && own.internet.reaches(own, other) && own.internet.reaches(other, own),
+    );
   }
 }

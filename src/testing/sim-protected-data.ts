@@ -28,7 +28,11 @@ export class SimRows {
     return {
       offer: ({ epoch }, claims, isFinal) => {
         this.homeEpoch = Math.max(this.homeEpoch, epoch);
-        const source: ClaimSource = { type: 'copied', source: {}, final: isFinal ? `${epoch}/${this.rows.length}` : undefined };
+        const source: ClaimSource = {
+          type: 'copied',
+          source: {},
+          final: isFinal ? `${epoch}/${this.rows.length}` : undefined,
+        };
         return Promise.resolve(new Map(claims.map(({ metadata }) => [metadata.name ?? '', source])));
       },
       follow: ({ link, epoch }, claims) => {
@@ -40,7 +44,8 @@ export class SimRows {
         };
         link.request(METHOD, {}).then(store, () => undefined);
         const { copy } = this;
-        const state: ClaimCopy = copy?.epoch === epoch ? { ageMs: atMs - copy.atMs, snapshot: `${epoch}/${copy.rows.length}` } : {};
+        const state: ClaimCopy =
+          copy?.epoch === epoch ? { ageMs: atMs - copy.atMs, snapshot: `${epoch}/${copy.rows.length}` } : {};
         return Promise.resolve(new Map(claims.map(({ claim }) => [claim.metadata.name ?? '', state])));
       },
       promote: ({ epoch }) => {
@@ -53,7 +58,10 @@ export class SimRows {
         this.keptEpoch = epoch;
         return done;
       },
-      prefetch: (_namespace, images) => Promise.resolve(images.filter((image) => !image.startsWith('app:')).map((image) => `image ${image} is missing`)),
+      prefetch: (_namespace, images) =>
+        Promise.resolve(
+          images.filter((image) => !image.startsWith('app:')).map((image) => `image ${image} is missing`),
+        ),
       release: () => done,
     };
   }

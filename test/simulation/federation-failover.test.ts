@@ -1,14 +1,23 @@
 /** Protected namespaces on whole simulated agents: failover, return, planned moves and their end. `SEED=1` prints the agents' logs. */
 import assert from 'node:assert/strict';
 import { PROTECTIONS, SERVING } from '../../src/api/federation/protection.js';
-import { DEPLOYMENTS, LEASES, PERSISTENTVOLUMECLAIMS, SECRETS, SERVICES, STATEFULSETS } from '../../src/api/resource.js';
+import {
+  DEPLOYMENTS,
+  LEASES,
+  PERSISTENTVOLUMECLAIMS,
+  SECRETS,
+  SERVICES,
+  STATEFULSETS,
+} from '../../src/api/resource.js';
 import { WITNESS, type SimSite } from '../../src/testing/sim-federation.js';
 import { EXCLUSIVE, SHOP, within, World } from './federation/world.js';
 
 const SMALL = { a: 1, b: 1 };
 const phaseOf = (world: World, site: SimSite) => world.protection(site)?.status?.phase;
 const uidsIn = (world: World, site: SimSite) =>
-  [DEPLOYMENTS, STATEFULSETS, SECRETS, SERVICES, PERSISTENTVOLUMECLAIMS].flatMap((kind) => world.list(site, kind).map(({ metadata }) => metadata.uid));
+  [DEPLOYMENTS, STATEFULSETS, SECRETS, SERVICES, PERSISTENTVOLUMECLAIMS].flatMap((kind) =>
+    world.list(site, kind).map(({ metadata }) => metadata.uid),
+  );
 
 describe('a protected namespace', function () {
   this.timeout(300_000);
@@ -31,12 +40,19 @@ describe('a protected namespace', function () {
         await world.powerOn(a);
         await world.settleAt(b);
         assert.deepEqual(a.volume.kept[0]?.slice(0, atDeath.length), atDeath, 'unsent rows are kept');
-        assert.deepEqual(uidsIn(world, a), [claim?.metadata.uid], 'only the claim stays, although its StatefulSet deletes claims');
+        assert.deepEqual(
+          uidsIn(world, a),
+          [claim?.metadata.uid],
+          'only the claim stays, although its StatefulSet deletes claims',
+        );
 
         const before = world.written.length;
         await world.request(b, { to: 'Peer' });
         await world.settleAt(a);
-        assert.deepEqual(a.volume.rows.filter((row) => row >= before), world.written.slice(before));
+        assert.deepEqual(
+          a.volume.rows.filter((row) => row >= before),
+          world.written.slice(before),
+        );
         assert.equal(world.protection(a)?.status?.epoch, 3);
         assert.deepEqual(world.names(a, SECRETS), ['password']);
         if (spec.mode === 'Exclusive') world.assertNeverTwice();
@@ -82,18 +98,25 @@ describe('a protected namespace', function () {
       internet.heal();
       await world.settleAt(b);
       const surviving = new Set([...a.volume.kept.flat(), ...b.volume.rows]);
-      assert.deepEqual(world.written.filter((row) => !surviving.has(row)), []);
+      assert.deepEqual(
+        world.written.filter((row) => !surviving.has(row)),
+        [],
+      );
     }));
 
   for (const guards of [true, false]) {
-    it(guards ? 'is stopped in a home whose agents hang' : 'is seen to run twice if nothing kills the containers of a hung agent', () =>
-      within(new World(4, SMALL, { guards }), async (world) => {
-        await world.open(EXCLUSIVE);
-        await world.settleAt(world.a);
-        for (const peer of world.a.sim.peers) peer.freeze(60_000);
-        await world.settleAt(world.b);
-        assert.equal(world.twiceAtMs === undefined, guards);
-      }),
+    it(
+      guards
+        ? 'is stopped in a home whose agents hang'
+        : 'is seen to run twice if nothing kills the containers of a hung agent',
+      () =>
+        within(new World(4, SMALL, { guards }), async (world) => {
+          await world.open(EXCLUSIVE);
+          await world.settleAt(world.a);
+          for (const peer of world.a.sim.peers) peer.freeze(60_000);
+          await world.settleAt(world.b);
+          assert.equal(world.twiceAtMs === undefined, guards);
+        }),
     );
   }
 
@@ -141,7 +164,7 @@ describe('a protected namespace', function () {
       const stall = async () => {
         b.volume.isCopying = false;
         await world.request(b, { to: 'Here' });
-        await world.until('the handover waits', () => /^waiting for the standby/.test(world.message(a, SERVING)));
+        await world.until('the handover waits', () => world.message(a, SERVING).startsWith('waiting for the standby'));
         assert.deepEqual([phaseOf(world, a), world.running(a), world.running(b)], ['HandingOver', [], []]);
       };
       await stall();
@@ -172,8 +195,12 @@ describe('a protected namespace', function () {
       assert.ok(world.protection(a));
       internet.heal();
       const traces = (site: SimSite) =>
-        [SECRETS, LEASES].flatMap((kind) => world.list(site, kind, 'kube-system')).filter(({ metadata }) => /^(protection|register)-/.test(metadata.name ?? ''));
-      await world.until('nothing is left', () => [a, b].every((site) => !world.protection(site) && traces(site).length === 0));
+        [SECRETS, LEASES]
+          .flatMap((kind) => world.list(site, kind, 'kube-system'))
+          .filter(({ metadata }) => /^(protection|register)-/.test(metadata.name ?? ''));
+      await world.until('nothing is left', () =>
+        [a, b].every((site) => !world.protection(site) && traces(site).length === 0),
+      );
       assert.equal(world.registers.size, 0);
       internet.isolate('a');
       internet.isolate(WITNESS);

@@ -6,6 +6,7 @@ import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
+import { refuseIfProtecting } from '../protections.js';
 import { configureWitness } from './link-witness.js';
 
 type Grants = Pick<LinkSummary, 'offered' | 'accepted'>;
@@ -78,6 +79,7 @@ export function configure(command: Command, context: CliContext): void {
   subcommand('remove', 'Remove a link: the other cluster loses all access at once')
     .argument('<name>', 'Name of the link')
     .action(async (name: string, flags: ConnectionFlags) => {
+      await refuseIfProtecting((await connect(flags, context)).client, name);
       await call(flags, 'DELETE', pathOf(name));
       context.stdout.write(`link "${name}" removed; remove it on the other side too\n`);
     });

@@ -18,6 +18,10 @@ import { confirmedState } from './state.js';
 
 export const REPORT_MS = 5_000;
 const WATCH_MS = 2_000;
+/** How long a request keeps both clusters attentive. */
+const EAGER_MS = 15_000;
+/** A cluster that has just started needs a moment to connect, and may have been replaced meanwhile. */
+const FIRST_ATTEMPTS = 15;
 
 export class Contacts {
   readonly keeper: LeaseKeeper;
@@ -31,6 +35,9 @@ export class Contacts {
   attempts = 0;
   /** This cluster's request, from when the other cluster was tried after it. */
   request: MoveRequest | undefined;
+  /** The last request of either cluster, and when it was first seen. */
+  private asked: string | undefined;
+  private askedMs = -Infinity;
   private failure: string | undefined;
   private unenforcing: readonly string[] | undefined;
   /** The epoch in which the standby has answered this controller as a standby. */
@@ -105,13 +112,28 @@ export class Contacts {
     return lines.filter((line) => typeof line === 'string');
   }
 
+  /** Otherwise the other cluster is asked every tick, since a move's outage is mostly the time that each side takes to notice the other. */
   private isSteady(): boolean {
-    const { state, protection } = this.context;
+    const { state, protection, environment } = this.context;
+    const { report, isCurrent } = this;
     const { move } = protection.spec;
-    const phases = [state.phase, this.report?.phase ?? 'Active'];
-    const isAsked = move?.id !== this.request?.id || (move?.epoch === state.epoch && move.to === 'Peer');
-    const isSettling = this.isCurrent && (this.report?.epoch !== state.epoch || this.report.phase === state.phase);
+    const phases = [state.phase, (isCurrent && report?.phase) || 'Active'];
+    const isAsked = move?.id !== this.request?.id || environment.clock.monotonicMs() - this.askedMs < EAGER_MS;
+    const isSettling = isCurrent
+      ? report?.epoch !== state.epoch || report.phase === state.phase
+      : this.attempts < FIRST_ATTEMPTS;
     return !isAsked && !isSettling && phases.every((phase) => phase === 'Active' || phase === 'Dormant');
+  }
+
+  /** A home announces its move one report ahead, so that the standby is attentive by the time the pods stop. */
+  private noteRequests(own: MoveRequest | undefined): void {
+    const { state, environment } = this.context;
+    const nowMs = environment.clock.monotonicMs();
+    const asked = (own?.epoch === state.epoch ? own.id : undefined) ?? this.report?.request;
+    if (asked !== undefined && asked !== this.asked) this.askedMs = nowMs;
+    this.asked = asked;
+    const isEarly = own?.to === 'Peer' && state.phase === 'Active' && nowMs - this.askedMs < REPORT_MS;
+    if (!isEarly) this.request = own;
   }
 
   private async hear(): Promise<void> {
@@ -131,7 +153,7 @@ export class Contacts {
       this.absent = undefined;
       this.failure = link?.isConnected() ? `fails: ${errorText(error)}` : 'does not answer';
     }
-    this.request = protection.spec.move;
+    this.noteRequests(protection.spec.move);
     this.attempts++;
   }
 

@@ -92,7 +92,8 @@ function newRequestForHere(facts: Facts): MoveRequest | undefined {
   return request?.to === 'Here' && request.id !== facts.state.handled ? request : undefined;
 }
 
-const peerRequest = ({ peer, state }: Facts) => (peer?.epoch === state.epoch ? peer.request : undefined);
+const peerRequest = ({ peer, state }: Facts) =>
+  peer?.epoch === state.epoch && peer.phase === 'Dormant' ? peer.request : undefined;
 
 /** The id of the request for a move away from here. */
 function requestedMove(facts: Facts): string | undefined {

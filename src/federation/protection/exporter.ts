@@ -55,7 +55,8 @@ export class Exporter {
     const inventory = await takeInventory(client, namespace);
     // Checked last: the deletion of a namespace must not reach the standby as an empty list.
     const present = await find(client, NAMESPACES, namespace);
-    if (!present || present.metadata.deletionTimestamp)
+    const isDeleted = !present || present.metadata.deletionTimestamp !== undefined;
+    if (isDeleted && state.phase !== 'Demoting')
       throw new ApiError(410, 'Gone', 'the namespace was deleted in its home');
     const overrides = overridesHere(protection);
     const sources = [

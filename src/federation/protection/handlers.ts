@@ -135,7 +135,7 @@ export class ProtectionHandlers {
       released,
       current: confirmed !== undefined,
       ending: phase === 'Active' && protection.metadata.deletionTimestamp !== undefined,
-      request: phase === 'Dormant' && move?.to === 'Here' && move.epoch === epoch ? move.id : undefined,
+      request: move?.epoch === epoch && move.to === (phase === 'Dormant' ? 'Here' : 'Peer') ? move.id : undefined,
       settings: copyOf ? undefined : settingsOf(protection.spec),
       ...details,
     };

@@ -43,7 +43,7 @@ export interface Report {
   readonly claims?: readonly (readonly [string, ClaimSource])[] | undefined;
   /** Why the home sends no objects. */
   readonly problem?: string | undefined;
-  /** The id of the standby's request to become the home in this epoch. */
+  /** The id of the sender's request to move the namespace in this epoch. */
   readonly request?: string | undefined;
   readonly readiness?: Readiness | undefined;
 }

@@ -52,10 +52,10 @@ export class PhaseWork {
         await this.settleFencing();
         return this.whenDue(this.routine.isDue(REPORT_MS), () => this.serve());
       case 'Stopping':
-        return (await saveAndRemove(context)) ?? this.offerLast(false);
+        return saveAndRemove(context);
       case 'HandingOver': {
         const waitedMs = context.environment.clock.monotonicMs() - this.beganMs;
-        return (await permitsInUse(context, issuer, waitedMs)) ?? this.offerLast(true);
+        return (await permitsInUse(context, issuer, waitedMs)) ?? this.offerLast();
       }
       case 'Demoting':
         return (await saveAndRemove(context)) ?? context.data.demote(scopeOf(context));
@@ -109,9 +109,9 @@ export class PhaseWork {
     if (forced && (mode === 'Available' || contacts.isConfirmed())) await context.update({ forced: undefined });
   }
 
-  private async offerLast(final: boolean): Promise<Pending> {
-    const [claim] = await offerVolumes(this.context, final);
-    return final && claim !== undefined ? `waiting for the last snapshot of volume ${claim}` : undefined;
+  private async offerLast(): Promise<Pending> {
+    const [claim] = await offerVolumes(this.context, true);
+    return claim !== undefined ? `waiting for the last snapshot of volume ${claim}` : undefined;
   }
 
   private async follow(): Promise<void> {

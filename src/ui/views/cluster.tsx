@@ -7,6 +7,7 @@ import { durationText } from '../model/time.js';
 import { Failure } from '../parts/failure.js';
 import { Flight } from '../parts/flight.js';
 import { Paths } from '../parts/paths.js';
+import { Protections } from '../parts/protections.js';
 import { Age, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { hrefTo } from '../router.js';
@@ -58,6 +59,7 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
         empty=""
       />
       <Paths />
+      <Protections />
       <h2 class="section">What happened</h2>
       {happenings.value.length === 0 ? (
         <p class="quiet">Nothing since this page was opened. Kill an agent and look.</p>

@@ -89,6 +89,34 @@ describe('linked agents', function () {
     }
   });
 
+  it('protect a namespace, move it and end the protection', async () => {
+    const api = await a.open();
+    await api.call('POST', '/api/v1/namespaces', { metadata: { name: 'shop' } });
+    await api.call('POST', '/api/v1/namespaces/shop/configmaps', { metadata: { name: 'prices' } });
+    assert.match(
+      (await attempt(a, 'protect', 'shop', '--standby', 'b')).err,
+      /not shared: run "skein link share b shop"/,
+    );
+    await must(a, 'link', 'share', 'b', 'shop');
+    await must(b, 'link', 'share', 'a', 'shop');
+    await must(a, 'protect', 'shop', '--standby', 'b', '--replicas', 'deployment/web=1');
+    await eventually('the standby', WAIT_MS, async () =>
+      /^shop +Available +Home \(Active\) +b +1 +ready to take over, data \d+ s old$/m.test(await must(a, 'status')),
+    );
+    assert.match((await attempt(a, 'link', 'remove', 'b')).err, /protects the namespace "shop"/);
+    assert.match((await attempt(b, 'move', 'shop', '--to', 'a')).err, /this cluster is the standby/);
+    assert.match(await must(a, 'move', 'shop', '--to', 'b'), /namespace "shop" runs in cluster b$/);
+    await eventually('the new home', WAIT_MS, async () =>
+      /^shop +Available +Home \(Active\)/m.test(await must(b, 'status')),
+    );
+    await must(b, 'unprotect', 'shop');
+    await must(b, 'get', 'configmap', 'prices', '-n', 'shop');
+    assert.match((await attempt(a, 'get', 'configmap', 'prices', '-n', 'shop')).err, /not found/);
+    assert.doesNotMatch(await must(a, 'status'), /PROTECTED/);
+    await must(a, 'link', 'share', 'b', 'shop', '--withdraw');
+    await must(b, 'link', 'share', 'a', 'shop', '--withdraw');
+  });
+
   it('link to a witness, which keeps its links across a restart', async () => {
     const flags = ['--data-dir', third.dataDir, '--port', String(third.ports[0]), '--listen-address', ADDRESS];
     const [program, ...args] = commandLine(MAIN, 'link', 'witness', ...flags);

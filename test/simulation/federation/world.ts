@@ -14,7 +14,12 @@ import * as kinds from '../../../src/api/resource.js';
 import type { ResourceRef } from '../../../src/api/resource.js';
 import type { Client } from '../../../src/client/client.js';
 import type { SimPeer } from '../../../src/testing/sim-cluster.js';
-import { SimFederation, WITNESS, type SimFederationOptions, type SimSite } from '../../../src/testing/sim-federation.js';
+import {
+  SimFederation,
+  WITNESS,
+  type SimFederationOptions,
+  type SimSite,
+} from '../../../src/testing/sim-federation.js';
 
 export const SHOP = 'shop';
 export const EXCLUSIVE = { mode: 'Exclusive', witness: WITNESS } as const;
@@ -31,7 +36,9 @@ export const template = (app: string, container: object = {}, spec: object = {})
 });
 
 export const deployment = (name: string, replicas: number, container?: object, spec?: object) =>
-  object(name, { spec: { replicas, selector: { matchLabels: { app: name } }, template: template(name, container, spec) } });
+  object(name, {
+    spec: { replicas, selector: { matchLabels: { app: name } }, template: template(name, container, spec) },
+  });
 
 const DATABASE = object('db', {
   spec: {
@@ -40,7 +47,10 @@ const DATABASE = object('db', {
     template: template('db', { volumeMounts: [{ name: 'data', mountPath: '/data' }] }),
     persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' },
     volumeClaimTemplates: [
-      { metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } } },
+      {
+        metadata: { name: 'data' },
+        spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+      },
     ],
   },
 });
@@ -69,7 +79,7 @@ export class World extends SimFederation {
     more: Partial<SimFederationOptions> = {},
   ) {
     const onLog: SimFederationOptions['onLog'] = (ms, peer, level, message, fields) =>
-      console.log((ms / 1000).toFixed(1), peer, level, message, JSON.stringify(fields ?? {}));
+      process.stdout.write(`${(ms / 1000).toFixed(1)} ${peer} ${level} ${message} ${JSON.stringify(fields ?? {})}\n`);
     super({ seed, clusters, shared: [SHOP], ...(process.env['SEED'] ? { onLog } : {}), ...more });
     [this.a, this.b] = this.sites as [SimSite, SimSite];
     for (const site of [this.a, this.b]) {
@@ -91,7 +101,12 @@ export class World extends SimFederation {
     await this.clock.run(1_000);
     for (const [kind, one] of objects) await this.write(this.a, (client) => client.create(kind, one));
     await this.until('the shop runs', () => this.running(this.a).includes('db-0'));
-    const protection = { apiVersion: 'federation.skein.dev/v1alpha1', kind: 'Protection', metadata: { name: SHOP }, spec: { peer: 'b', ...spec } };
+    const protection = {
+      apiVersion: 'federation.skein.dev/v1alpha1',
+      kind: 'Protection',
+      metadata: { name: SHOP },
+      spec: { peer: 'b', ...spec },
+    };
     await this.write(this.a, (client) => client.create(PROTECTIONS, protection));
   }
 
@@ -105,7 +120,9 @@ export class World extends SimFederation {
   }
 
   names(site: SimSite, kind: ResourceRef): string[] {
-    return this.list(site, kind).map(({ metadata }) => metadata.name ?? '').sort();
+    return this.list(site, kind)
+      .map(({ metadata }) => metadata.name ?? '')
+      .sort();
   }
 
   protection(site: SimSite): Protection | undefined {
@@ -123,7 +140,12 @@ export class World extends SimFederation {
 
   /** As `skein move` does. */
   async request(site: SimSite, request: Omit<MoveRequest, 'id' | 'epoch'>): Promise<void> {
-    const move = { force: false, ...request, id: `request-${++this.requests}`, epoch: this.protection(site)?.status?.epoch };
+    const move = {
+      force: false,
+      ...request,
+      id: `request-${++this.requests}`,
+      epoch: this.protection(site)?.status?.epoch,
+    };
     await this.write(site, (client) => client.patch(PROTECTIONS, '', SHOP, 'merge', { spec: { move } }));
   }
 
@@ -143,7 +165,14 @@ export class World extends SimFederation {
   isSettledAt(home: SimSite): boolean {
     const standby = home === this.a ? this.b : this.a;
     const [own, other] = [this.protection(home), this.protection(standby)];
-    if (!own || !other || !isServing(own) || other.status?.phase !== 'Dormant' || own.status?.epoch !== other.status.epoch) return false;
+    if (
+      !own ||
+      !other ||
+      !isServing(own) ||
+      other.status?.phase !== 'Dormant' ||
+      own.status?.epoch !== other.status.epoch
+    )
+      return false;
     const isReady = [own, other].every((one) => conditionOf(one, STANDBY_READY)?.status === 'True');
     return isReady && this.running(home).includes('db-0') && this.running(standby).length === 0;
   }
@@ -166,7 +195,10 @@ export class World extends SimFederation {
 
   private async observe(site: SimSite): Promise<void> {
     const pods = (await Promise.all([...site.machines.values()].map((machine) => machine.running()))).flat();
-    this.pods.set(site, pods.filter(({ namespace }) => namespace === SHOP).map(({ name }) => name));
+    this.pods.set(
+      site,
+      pods.filter(({ namespace }) => namespace === SHOP).map(({ name }) => name),
+    );
     if (this.running(this.a).length > 0 && this.running(this.b).length > 0) this.twiceAtMs ??= this.clock.monotonicMs();
   }
 }

@@ -87,8 +87,9 @@ export function isFinished({ kind, object }: Item): boolean {
   return conditions.some(({ type, status }) => (type === 'Complete' || type === 'Failed') && status === 'True');
 }
 
-/** Signed or published by one cluster. */
+/** Signed, published or imported by one cluster. */
 export function isClusterBound({ kind, object }: Item): boolean {
+  if (kind === kinds.SERVICES && object.metadata.labels?.['skein.dev/imported'] === 'true') return true;
   if (kind === kinds.SECRETS) return (object as Secret).type === 'kubernetes.io/service-account-token';
   if (kind === kinds.SERVICES) return object.metadata.namespace === 'default' && object.metadata.name === 'kubernetes';
   return kind === kinds.CONFIGMAPS && object.metadata.name === 'kube-root-ca.crt';

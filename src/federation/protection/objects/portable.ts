@@ -9,7 +9,7 @@ import * as kinds from '../../../api/resource.js';
 import { apiVersionOf, type ResourceRef } from '../../../api/resource.js';
 import { generatedJobLabels } from '../../../api/strategy/job.js';
 import type { Job } from '../../../api/types/batch-v1.js';
-import type { PersistentVolumeClaim, Pod, Service, ServiceAccount } from '../../../api/types/core-v1.js';
+import type { PersistentVolumeClaim, Pod, Service, ServiceAccount, ServiceSpec } from '../../../api/types/core-v1.js';
 import { shortHash } from '../../lease/register-store.js';
 
 /** Prefixes of annotations that controllers write. */
@@ -57,6 +57,7 @@ export function portable(kind: ResourceRef, source: KubeObject, namespace: strin
 function portableService({ spec }: Service): void {
   drop(spec, 'clusterIPs', 'ipFamilies', 'healthCheckNodePort', 'externalIPs', 'loadBalancerIP');
   if (spec?.clusterIP !== 'None') drop(spec, 'clusterIP');
+  if (spec?.type === 'ClusterIP') drop(spec, 'externalTrafficPolicy');
   if (spec?.type !== 'NodePort') for (const port of spec?.ports ?? []) drop(port, 'nodePort');
 }
 
@@ -87,20 +88,22 @@ const addressesKey = (clusterId: string) => `federation.skein.dev/addresses-${sh
 
 /** Addresses that a user gave a Service hold in one cluster only. They travel in an annotation, so that they are back when the Service is. */
 export function noteAddresses(copy: Service, { spec }: Service, clusterId: string): void {
-  const { externalIPs, loadBalancerIP } = spec ?? {};
-  if (!externalIPs?.length && !loadBalancerIP) return;
-  const note = JSON.stringify({ externalIPs, loadBalancerIP });
+  if (!spec?.externalIPs?.length && !spec?.loadBalancerIP) return;
+  const note = JSON.stringify(addressFields(spec));
   copy.metadata.annotations = { ...copy.metadata.annotations, [addressesKey(clusterId)]: note };
 }
 
 export function restoreAddresses(service: Service, clusterId: string): void {
   const noted = takeNote(service, addressesKey(clusterId));
-  if (!isRecord(noted)) return;
-  const { externalIPs, loadBalancerIP } = noted as NonNullable<Service['spec']>;
-  service.spec = {
-    ...service.spec,
+  if (isRecord(noted)) service.spec = { ...service.spec, ...addressFields(noted) };
+}
+
+function addressFields({ externalIPs, loadBalancerIP, externalTrafficPolicy, type }: ServiceSpec): ServiceSpec {
+  const hasOwnPolicy = type !== 'ClusterIP' && type !== undefined;
+  return {
     ...(externalIPs ? { externalIPs } : {}),
     ...(loadBalancerIP ? { loadBalancerIP } : {}),
+    ...(externalTrafficPolicy && !hasOwnPolicy ? { externalTrafficPolicy } : {}),
   };
 }
 

@@ -6,13 +6,22 @@ import { isConflict, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PODS, SERVICEACCOUNTS, STATEFULSETS } from '../../../api/resource.js';
 import type { Client } from '../../../client/client.js';
-import { isDerived, isFinished, isLocal, takeInventory, type Inventory, type Item } from './inventory.js';
+import {
+  isClusterBound,
+  isDerived,
+  isFinished,
+  isLocal,
+  takeInventory,
+  type Inventory,
+  type Item,
+} from './inventory.js';
 import { displayName, identityOf, isCustom, isWorkload, objectKey } from './kinds.js';
 
 function removable(inventory: Inventory, saved: ReadonlySet<string>): Item[] {
   return inventory.items.filter((item) => {
     const { kind, object } = item;
-    if (kind === PERSISTENTVOLUMECLAIMS || kind === SERVICEACCOUNTS || isLocal(item)) return false;
+    if (kind === PERSISTENTVOLUMECLAIMS || kind === SERVICEACCOUNTS || isLocal(item) || isClusterBound(item))
+      return false;
     if (saved.has(identityOf(`${kind.group}/`, kind.kind, object.metadata.name))) return true;
     return !isFinished(item) && (isWorkload(kind) || isDerived(item, inventory));
   });
