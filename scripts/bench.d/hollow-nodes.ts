@@ -95,9 +95,19 @@ export class HollowCluster {
     const frontProxy = { isCurrent: () => true, authorityPem: () => Promise.resolve('a certificate') };
     const metricsApis = { versions: () => [], get: () => Promise.reject(new Error('no metrics')) } as never;
     const api = { ...pipeline, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, base.random) };
-    const ca = { signRequest: () => Promise.reject(new Error('nothing is signed here')) };
+    const ca = { certPem: IDENTITY.caCertPem, signRequest: () => Promise.reject(new Error('nothing is signed here')) };
+    const keyring = { ca, trustedPem: ca.certPem, onKeysChange: () => () => undefined };
     const fail = (error: unknown) => log.error('the control plane ended', { error: String(error) });
-    const control = createControlPlane(base, SETTINGS, { identity: IDENTITY, ca }, mesh, store, api, registry, fail);
+    const control = createControlPlane(
+      base,
+      SETTINGS,
+      { identity: IDENTITY, keyring },
+      mesh,
+      store,
+      api,
+      registry,
+      fail,
+    );
     this.client = pipeline.client;
     const pods = new Informer<Pod>({ ...base, client: this.client }, PODS);
     pods.addHandler({

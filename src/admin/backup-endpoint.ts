@@ -17,7 +17,8 @@ export interface BackupDeps {
   /** All records as of one revision. */
   snapshot(): StoreSnapshot;
   readonly facts: Pick<BackupHeader, 'clusterId' | 'clusterCidr' | 'serviceCidr' | 'version'>;
-  readonly keys: ClusterKeys;
+  /** Throws an `ApiError` when they may not be handed out now. */
+  keys(): ClusterKeys;
   nowMs(): number;
 }
 
@@ -32,7 +33,7 @@ export async function sendBackup(deps: BackupDeps, response: ApiResponse, withKe
     epoch,
     createdMs: deps.nowMs(),
     records: chosen.length,
-    ...(withKeys ? { keys: deps.keys } : {}),
+    ...(withKeys ? { keys: deps.keys() } : {}),
   };
   response.writeHead(200, { 'Content-Type': 'application/octet-stream' });
   // One chunk ahead: the reader sets the pace.

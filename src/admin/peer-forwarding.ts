@@ -22,7 +22,8 @@ const MAX_ANSWER_BYTES = 16 * 2 ** 20;
 export interface PeerForwarderDeps {
   readonly clock: Clock;
   readonly servers: Pick<NodeServers, 'api'>;
-  readonly ca: Pick<ClusterCa, 'issueClient'>;
+  /** The CA that signs now. */
+  readonly ca: () => Pick<ClusterCa, 'issueClient'>;
 }
 
 interface Answer {
@@ -31,7 +32,7 @@ interface Answer {
 }
 
 export class PeerForwarder {
-  private issued: (CertificatePem & { readonly atMs: number }) | undefined;
+  private issued: (CertificatePem & { readonly atMs: number; readonly by: object }) | undefined;
 
   constructor(private readonly deps: PeerForwarderDeps) {}
 
@@ -70,9 +71,10 @@ export class PeerForwarder {
 
   private async certificate(): Promise<CertificatePem> {
     const atMs = this.deps.clock.nowMs();
-    if (this.issued && Math.abs(atMs - this.issued.atMs) < CERTIFICATE_LIFE_MS / 24) return this.issued;
-    const issued = await this.deps.ca.issueClient({ ...ADMIN, commonName: USER, lifeMs: CERTIFICATE_LIFE_MS });
-    this.issued = { ...issued, atMs };
+    const by = this.deps.ca();
+    if (this.issued?.by === by && Math.abs(atMs - this.issued.atMs) < CERTIFICATE_LIFE_MS / 24) return this.issued;
+    const issued = await by.issueClient({ ...ADMIN, commonName: USER, lifeMs: CERTIFICATE_LIFE_MS });
+    this.issued = { ...issued, atMs, by };
     return issued;
   }
 }

@@ -20,6 +20,7 @@ import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
 import type { PeerForwarder } from './peer-forwarding.js';
+import type { RotationCoordinator } from './rotation/coordinator.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
 import { registryRoutes, type RegistryHandlers } from './registry/routes.js';
 import { workerRoutes, type WorkerHandlers } from './workers/routes.js';
@@ -58,7 +59,8 @@ interface TokenRole {
 }
 
 export interface AdminDeps {
-  readonly caPem: string;
+  /** Of the CA that signs now. */
+  caPem(): string;
   /** `localAddress`: at which of this machine's addresses the request arrived. */
   join(body: Uint8Array, witness: boolean, localAddress: string | undefined): Promise<JoinAnswer>;
   status(): unknown;
@@ -89,6 +91,7 @@ export interface AdminDeps {
   /** What `skein chaos` may do to this peer. */
   readonly chaos: ChaosDeps;
   readonly upgrades: Upgrades;
+  readonly rotation: Pick<RotationCoordinator, 'status' | 'order'>;
   readonly dashboard: Dashboard;
   /** Turns a certificate into a token for some hours. */
   readonly sessions: Pick<Sessions, 'issue'>;
@@ -141,7 +144,7 @@ function anonymousRoutes(deps: AdminDeps): Route[] {
       body: 'none',
       deadlineMs: MINUTE,
       serve: ({ request, response }) =>
-        sendBytes(request, response, 200, Buffer.from(deps.caPem), { contentType: 'application/x-pem-file' }),
+        sendBytes(request, response, 200, Buffer.from(deps.caPem()), { contentType: 'application/x-pem-file' }),
     },
     {
       methods: ['GET', 'HEAD'],
@@ -238,6 +241,8 @@ function clusterRoutes(deps: AdminDeps): Route[] {
   const status = () => deps.status();
   const network = ({ url }: RouteCall) => deps.network(url.searchParams.get('test') === 'true');
   const upgradeState = () => deps.upgrades.state();
+  const rotationStatus = () => deps.rotation.status();
+  const rotate = ({ body }: RouteCall) => deps.rotation.order(body);
   const chaosState = () => describeChaos(deps.chaos);
   const chaos = ({ body }: RouteCall) => startChaos(deps.chaos, body);
   return [
@@ -250,6 +255,8 @@ function clusterRoutes(deps: AdminDeps): Route[] {
     route('DELETE', 'peers/*', 'none', json(removePeer)),
     route('POST', 'role', { maxBytes: 16 * KIB }, json(demote)),
     route('GET', 'upgrade', 'none', json(upgradeState)),
+    route('GET', 'rotation', 'none', json(rotationStatus)),
+    route('POST', 'rotation', { maxBytes: 64 * KIB }, json(rotate, 202)),
     route('GET', 'chaos', 'none', json(chaosState)),
     route('POST', 'chaos', { maxBytes: 4 * KIB }, json(chaos, 202)),
   ];

@@ -32,8 +32,10 @@ import { createContainment, failStopClock, type WatchdogLink } from './containme
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
 import { Certificates } from '../security/identity/certificates.js';
+import { Keyring } from '../security/identity/keyring.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, type Enrolment, type MachineNames } from './identity.js';
+import { createKeyRotation } from './key-rotation.js';
 import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
 import { createFederation } from './federation.js';
@@ -46,7 +48,7 @@ import { preflight } from '../installation/preflight.js';
 import { createSites } from './sites.js';
 import { createStore } from './store.js';
 import { StoreConditions } from '../cluster/store-damage.js';
-import { storeKeyFor } from '../security/identity/store-key.js';
+import { readNextStoreKey, storeKeyFor } from '../security/identity/store-key.js';
 import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from './run-options.js';
@@ -145,6 +147,7 @@ async function assemble(
   onFailure: (error: unknown) => void,
 ): Promise<{ readonly agent: ServiceGroup; readonly replica: Replica }> {
   const { identity } = enrolment;
+  const keyring = new Keyring(base, identity, enrolment.ca);
   const registry = KindRegistry.load();
   const gate = new PeerAllowlist();
   const listenHost = listenHostOf(config, address);
@@ -156,25 +159,28 @@ async function assemble(
   });
   // Before it connects: an agent without this attribute is taken for a release that cannot encrypt.
   mesh.peerMesh.setAttribute('podNetwork', config.podNetwork);
-  const disk = new SealedDisk(new LevelDisk(join(config.dataDir, 'store')), await storeKeyFor(config.dataDir));
-  const seal = new WitnessSeal(identity.clusterSecret);
+  const disk = new SealedDisk(
+    new LevelDisk(join(config.dataDir, 'store')),
+    await storeKeyFor(config.dataDir),
+    await readNextStoreKey(config.dataDir),
+  );
+  const seal = new WitnessSeal(keyring.secrets);
   const storeBase = { ...base, clock: failStopClock(base.clock, watchdog) };
   const store = createStore(storeBase, config, enrolment, mesh, registry, disk, seal);
   const { replica } = store;
   mesh.gossipState(replica);
   const directory = new WorkerDirectory();
-  const certificates = new Certificates(base, enrolment.ca, identity, {
+  const lifeMs = config.certificateHours * 3_600_000;
+  const request = () => {
+    const { addresses: own, dnsNames } = names();
+    const serviceIp = kubernetesIp(identity.serviceCidr);
+    return { addresses: [...own, ...workerAddresses(directory)], dnsNames, serviceIp, lifeMs };
+  };
+  const certificates = new Certificates(base, keyring, {
     dataDir: config.dataDir,
     apiUrl: () => `https://${config.listenAddress ?? address.own}:${config.apiPort}`,
-    request: () => {
-      const { addresses: own, dnsNames } = names();
-      return {
-        addresses: [...own, ...workerAddresses(directory)],
-        dnsNames,
-        serviceIp: kubernetesIp(identity.serviceCidr),
-      };
-    },
-    lifeMs: config.certificateHours * 3_600_000,
+    request,
+    lifeMs,
   });
   // Loaded on demand: the policy's schema costs memory.
   const audit =
@@ -186,11 +192,35 @@ async function assemble(
     listenHost,
   );
   const { addresses } = sites;
-  const api = createApi(base, config, address, { ...enrolment, certificates }, mesh, sites, store, registry, audit);
+  const api = createApi(
+    base,
+    config,
+    address,
+    { ...enrolment, certificates, keyring },
+    mesh,
+    sites,
+    store,
+    registry,
+    audit,
+  );
+  const { client, serviceAccounts } = api;
+  const rotation = createKeyRotation(base, {
+    dataDir: config.dataDir,
+    request,
+    keyring,
+    certificates,
+    mesh,
+    gate,
+    replica,
+    disk,
+    client,
+    serviceAccounts,
+  });
   const { nodeName, peerId } = identity;
   const workers = createWorkers(base, config, {
     identity,
-    ca: () => enrolment.ca,
+    ca: () => keyring.ca,
+    rotation,
     certificates,
     mesh,
     replica,
@@ -200,11 +230,15 @@ async function assemble(
   });
   const apiDeps = { ...base, client: api.client };
   const containment = createContainment(
-    { ...apiDeps, membership: mesh.membership, ca: enrolment.ca, renewals: certificates, watchdog, addresses },
+    { ...apiDeps, membership: mesh.membership, keyring, renewals: certificates, watchdog, addresses },
     config,
   );
   const supervised = { ...base, supervisor: containment.supervisor };
-  const nodeDeps = { ...supervised, client: api.client };
+  const tokenKeys = {
+    isCurrent: (token: string) => serviceAccounts.keys.isCurrent(token),
+    onChange: (listener: () => void) => keyring.onKeysChange(listener),
+  };
+  const nodeDeps = { ...supervised, client: api.client, tokenKeys };
   const ipv6 = new ClusterIpv6Setting(apiDeps, { prefix: config.ipv6Prefix, clusterId: identity.clusterId });
   const peerServers = () =>
     mesh.membership
@@ -260,6 +294,7 @@ async function assemble(
       importImage: (archive) => node.importImage(archive),
       registry: images.handlers,
       workers,
+      rotation,
       links: federation.routes,
     },
     () => [...containment.warnings(), ...federation.warnings()],
@@ -271,7 +306,7 @@ async function assemble(
   const control = createControlPlane(
     supervised,
     config,
-    { ...enrolment, ipv6 },
+    { identity, keyring, ipv6 },
     meshView,
     store,
     { ...api, whileElected: federation.whileElected },
@@ -294,6 +329,7 @@ async function assemble(
     kernelEvents,
     address,
     sites.reports,
+    rotation.service.early,
     ...mesh.services,
     replica,
     api.release,
@@ -306,6 +342,7 @@ async function assemble(
     workers.service,
     server,
     ...containment.services,
+    rotation.service,
     ...(config.safeMode ? control : [ipv6, ...control, damage, images.service, federation.service, node]),
   ];
   return { agent: new ServiceGroup('agent', services, base.log), replica };

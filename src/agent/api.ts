@@ -32,6 +32,8 @@ import { FIRST_FORMAT, FORMATS, formatRefusal } from '../store/formats.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { AgentBase } from './base.js';
 import type { Certificates } from '../security/identity/certificates.js';
+import type { Keyring } from '../security/identity/keyring.js';
+import type { KeyRotation } from './key-rotation.js';
 import { Upgrades } from '../admin/upgrades.js';
 import type { AgentConfig } from './config.js';
 import type { Audit } from './audit.js';
@@ -67,10 +69,12 @@ import { workerIdOf } from '../api/workers/nodes.js';
 /** Sockets to one kubelet at most; each open log or exec takes one. */
 const SOCKETS_PER_NODE = 256;
 
+type Keys = Enrolment & { readonly certificates: Certificates; readonly keyring: Keyring };
 /** What skein's own routes need of parts that are created after the API. */
 type LaterParts = Pick<AdminDeps, 'importImage' | 'registry'> & {
   readonly workers: Workers;
   readonly links: Federation['routes'];
+  readonly rotation: KeyRotation;
 };
 
 export interface Api {
@@ -100,7 +104,7 @@ export function createApi(
   base: AgentBase,
   config: AgentConfig,
   address: Pick<MachineAddress, 'current' | 'all' | 'prefer'>,
-  enrolment: Enrolment & { readonly certificates: Certificates },
+  enrolment: Keys,
   mesh: Mesh,
   sites: Sites,
   { replica, writes }: Store,
@@ -108,14 +112,13 @@ export function createApi(
   audit: Audit | undefined,
 ): Api {
   const { clock, random, metrics } = base;
-  const { identity } = enrolment;
   const pipeline = createApiPipeline(
     {
       ...base,
       registry,
       store: base.tracer ? tracedStore(replica) : replica,
       writes,
-      clusterSecret: identity.clusterSecret,
+      clusterSecret: enrolment.keyring.secrets,
       heartbeats: createNodeHeartbeats(mesh.membership, clock),
       endpointHost: (node, host) => sites.addresses.endpointHost(node, host),
     },
@@ -152,7 +155,7 @@ export function createApi(
       : pipeline.followers,
     clientFor: fencedClients(replica, pipeline, random, metrics),
     clientOf: (user) => new InProcessClient({ store: pipeline.server.store, reads, random }, { user }),
-    createServer: (images, warnings) =>
+    createServer: (parts, warnings) =>
       new ApiServer(
         {
           ...pipeline.server,
@@ -175,7 +178,7 @@ export function createApi(
             replica,
             release,
             client,
-            images,
+            parts,
             warnings,
             {
               registry,
@@ -232,13 +235,13 @@ function createExtension(
   base: AgentBase,
   config: AgentConfig,
   address: Pick<MachineAddress, 'current' | 'all' | 'prefer'>,
-  { identity, ca, certificates }: Enrolment & { readonly certificates: Certificates },
+  { identity, keyring, certificates }: Keys,
   mesh: Mesh,
   sites: Sites,
   replica: Replica,
   release: KubernetesRelease,
   client: InProcessClient,
-  { workers, links, ...images }: LaterParts,
+  { workers, links, ...parts }: LaterParts,
   warnings: () => readonly string[],
   { sessions, oidc, ...history }: HistoryDeps & Pick<ApiPipeline, 'sessions' | 'oidc'>,
   logs: LogsDeps,
@@ -249,15 +252,22 @@ function createExtension(
   const tokens = createTokenStore(client);
   const isWorker = (name: string) =>
     workerIdOf(replica.get({ group: '', resource: 'nodes', namespace: '', name })) !== undefined;
+  const { rotation } = parts;
+  // Read together, so that a join that spans a switch of keys gets one set.
+  const joinKeys = ({ ca, identity: { clusterSecret, caChain, formerCaHashes } } = keyring) => ({
+    ca,
+    clusterSecret,
+    caChain,
+    formerCaHashes,
+    handshakeKeys: () => meshKeysOf(clusterSecret),
+    closed: rotation.closedFor('a join'),
+  });
   const joinDeps = {
     isWorker,
     hasWorkers: () => workers.list().length > 0,
     ...base,
-    ca,
     tokens,
     facts: { clusterId, clusterCidr, serviceCidr },
-    clusterSecret: identity.clusterSecret,
-    handshakeKeys: () => meshKeysOf(identity.clusterSecret),
     serviceIp: kubernetesIp(serviceCidr),
     certificateLifeMs: config.certificateHours * 3_600_000,
     holdersOf: (name: string) =>
@@ -282,14 +292,14 @@ function createExtension(
       mesh,
       address,
       tls: () => certificates.tls,
-      handle: (body, witness) => handleJoin(joinDeps, body, witness),
+      handle: (body, witness) => handleJoin({ ...joinDeps, ...joinKeys() }, body, witness),
       isAlone: () => replica.registry?.peers.length === 1,
     },
     config,
   );
   joins.listen();
   return createAdminApi({
-    caPem: identity.caCertPem,
+    caPem: () => keyring.ca.certPem,
     status: () => ({
       ...describeStatus(clusterId, replica, mesh, clock.monotonicMs(), [
         ...storeWarnings(config.dataDir, replica),
@@ -298,6 +308,7 @@ function createExtension(
         ...mesh.warnings(),
         ...release.warnings(),
         ...workers.warnings(),
+        ...rotation.warnings(),
       ]),
       kubernetes: release.state,
       workers: workers.list(),
@@ -305,13 +316,15 @@ function createExtension(
     join: (body, witness, localAddress) => joins.atApi(body, witness, localAddress),
     tokens: {
       create: async (ttlSeconds, { witness, worker, node }, { address: named, dial }) => {
+        rotation.refuseWhileRunning('a join token');
         const refusal = worker ? workers.refusal() : undefined;
         if (refusal !== undefined) throw badRequest(refusal);
         const target = dial === undefined ? undefined : joins.dialTarget(dial);
         const ttlMs = ttlSeconds * 1000;
         const request = {
           addresses: joins.addresses(named),
-          caHash: ca.hash,
+          caHash: keyring.ca.hash,
+          ...(keyring.identity.caChain ? { clusterId } : {}),
           ttlMs,
           witness,
           worker,
@@ -354,7 +367,7 @@ function createExtension(
       if (code >= 300) throw ApiError.fromStatus(body as Partial<Status>);
       return body;
     },
-    ...images,
+    ...parts,
     workers: workers.handlers,
     demote: (token) => workers.demote(token),
     history,
@@ -365,14 +378,18 @@ function createExtension(
       fresh: () => history.fresh(),
       snapshot: () => replica.snapshot(),
       facts: { clusterId, clusterCidr, serviceCidr, version: VERSION.gitVersion },
-      keys: { caCertPem: ca.certPem, caKeyPem: ca.keyPem, clusterSecret: identity.clusterSecret },
+      keys: () => {
+        rotation.refuseWhileRunning('a backup with keys');
+        const { caCertPem, caKeyPem, clusterSecret } = keyring.identity;
+        return { caCertPem, caKeyPem, clusterSecret };
+      },
       nowMs: () => clock.nowMs(),
     },
     upgrades: new Upgrades({ serverOf: (name) => sites.servers.kubelet(name) }),
     network: (test) => sites.reports.collect(test),
     forwarder: new PeerForwarder({
       clock,
-      ca,
+      ca: () => keyring.ca,
       // A worker's API port leads to a peer.
       servers: { api: (name) => (isWorker(name) ? sites.servers.kubelet(name) : sites.servers.api(name)) },
     }),

@@ -13,7 +13,8 @@ import type { QuarantineRecord } from '../cluster/quarantine/record.js';
 import { createSupervisor } from '../cluster/quarantine/supervisor.js';
 import type { WorkTracker } from '../host/watchdog/work-tracker.js';
 import type { MembershipView } from '../p2p/membership-view.js';
-import { ADMIN, type ClusterCa } from '../security/ca/authority.js';
+import { ADMIN } from '../security/ca/authority.js';
+import type { Keyring } from '../security/identity/keyring.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 
@@ -39,7 +40,7 @@ export interface Containment {
 interface ContainmentDeps extends ComponentBase {
   readonly client: Client;
   readonly membership: MembershipView;
-  readonly ca: Pick<ClusterCa, 'issueClient' | 'certPem'>;
+  readonly keyring: Pick<Keyring, 'ca' | 'trustedPem'>;
   readonly renewals: TlsRenewals;
   readonly watchdog: WatchdogLink;
   readonly addresses: Pick<NodeAddresses, 'serverHost' | 'onChange'>;
@@ -76,7 +77,10 @@ export function failStopClock(clock: Clock, watchdog: Pick<WatchdogLink, 'crash'
 }
 
 /** Keeps the watchdog able to reach the other peers while this thread is stuck. */
-function shareContacts({ membership, ca, renewals, watchdog, addresses }: ContainmentDeps, lifeMs: number): Service {
+function shareContacts(
+  { membership, keyring, renewals, watchdog, addresses }: ContainmentDeps,
+  lifeMs: number,
+): Service {
   let tls: TlsMaterial | undefined;
   let subscriptions: (() => void)[] = [];
   const share = () => {
@@ -89,8 +93,8 @@ function shareContacts({ membership, ca, renewals, watchdog, addresses }: Contai
     if (tls) watchdog.setContacts({ servers, tls });
   };
   const renew = async () => {
-    const { keyPem, certPem } = await ca.issueClient({ ...ADMIN, commonName: 'system:skein:watchdog', lifeMs });
-    tls = { key: keyPem, cert: certPem, ca: ca.certPem };
+    const { keyPem, certPem } = await keyring.ca.issueClient({ ...ADMIN, commonName: 'system:skein:watchdog', lifeMs });
+    tls = { key: keyPem, cert: certPem, ca: keyring.trustedPem };
     share();
   };
   return {

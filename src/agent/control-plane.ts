@@ -17,6 +17,7 @@ import {
 import { createScheduler } from '../control/scheduler/scheduler.js';
 import type { ClusterCa } from '../security/ca/authority.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
+import type { Keyring } from '../security/identity/keyring.js';
 import type { MachineWatch } from '../p2p/machine-watch.js';
 import type { Api } from './api.js';
 import type { ComponentBase } from './base.js';
@@ -45,8 +46,10 @@ const UNKNOWN_GRACE_MS = 15_000;
 
 /** What the roles must be told of the cluster, and what signs for it. */
 export interface Authority {
-  readonly identity: Pick<NodeIdentity, 'clusterCidr' | 'serviceCidr' | 'caCertPem'>;
-  readonly ca: Pick<ClusterCa, 'signRequest'>;
+  readonly identity: Pick<NodeIdentity, 'clusterCidr' | 'serviceCidr'>;
+  readonly keyring: Pick<Keyring, 'trustedPem' | 'onKeysChange'> & {
+    readonly ca: Pick<ClusterCa, 'signRequest' | 'certPem'>;
+  };
   readonly ipv6?: PodCidrAllocatorDeps['ipv6'];
 }
 
@@ -79,6 +82,8 @@ export function createControlPlane(
   const watch = createMachineWatch(base, mesh, replica);
   const factories = settings.safeMode ? {} : roleFactories(base, settings, authority, mesh, watch, api, registry);
   const roles = new RoleRunner(clock, transport.self.id, factories, log);
+  // They publish the CAs and sign tokens in Secrets.
+  authority.keyring.onKeysChange(() => roles.restart('controllers'));
   const place = {
     isSequencer: () => replica.currentMode === 'leading',
     nameOf: (peer: string) => membership.members().find(({ id }) => id === peer)?.name,
@@ -115,7 +120,7 @@ export function createControlPlane(
 function roleFactories(
   base: ComponentBase,
   settings: ControlPlaneSettings,
-  { identity, ca, ipv6 }: Authority,
+  { identity, keyring, ipv6 }: Authority,
   { membership, podAnswers }: MeshView,
   watch: MachineWatch,
   api: RoleApi,
@@ -139,7 +144,7 @@ function roleFactories(
         kubeletNodes: {
           apiEndpoints,
           facts: () => ({
-            caPem: identity.caCertPem,
+            caPem: keyring.ca.certPem,
             kubernetesVersion: `v${VERSION.major}.${VERSION.minor}.0`,
             clusterCidr,
             serviceCidr,
@@ -150,9 +155,10 @@ function roleFactories(
         kubernetesIp: kubernetesIp(serviceCidr),
         dnsIp: dnsIp(serviceCidr),
         networks: { serviceCidr, clusterCidr },
-        caPem: identity.caCertPem,
+        caPem: keyring.trustedPem,
+        isOutgoingToken: (token) => api.serviceAccounts.keys.isOutgoing(token),
         signSecretToken: (account, secretName) => api.serviceAccounts.issuer.issueForSecret(account, secretName),
-        signCertificate: (csrPem, order) => ca.signRequest(csrPem, order),
+        signCertificate: (csrPem, order) => keyring.ca.signRequest(csrPem, order),
         mayRequest: (user, subresource) =>
           api.authorizer.authorize({
             user,

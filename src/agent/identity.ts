@@ -7,8 +7,15 @@ import type { Logger } from '../base/log.js';
 import type { Random } from '../base/random.js';
 import { newPeerKey, peerIdOf } from '../p2p/libp2p/identity.js';
 import { ClusterCa, type ServingRequest } from '../security/ca/authority.js';
+import { tokenStanding, withFormerCa } from '../security/ca/ca-hash.js';
 import { foundCluster, joinedIdentity, renewCertificate } from '../security/ca/founding.js';
-import { loadIdentity, saveIdentity, type NodeIdentity } from '../security/ca/identity-store.js';
+import {
+  completeReplacement,
+  loadIdentity,
+  replaceIdentity,
+  saveIdentity,
+  type NodeIdentity,
+} from '../security/ca/identity-store.js';
 import { join } from '../security/ca/join-client.js';
 import { issueMembership } from '../security/ca/join-server.js';
 import { parseToken } from '../security/ca/token.js';
@@ -21,6 +28,7 @@ import { foundingRanges } from './pod-range.js';
 import { kubernetesIp } from './service-addresses.js';
 
 export interface Enrolment {
+  /** As at the start: the keys in it, and `ca`, are replaced by a rotation. See `Keyring`. */
   readonly identity: NodeIdentity;
   readonly ca: ClusterCa;
   /** Peers to dial first, as the join told. */
@@ -49,7 +57,10 @@ export type MachineNames = Required<Pick<ServingRequest, 'addresses' | 'dnsNames
 export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames): Promise<Enrolment> {
   await mkdir(config.dataDir, { recursive: true, mode: 0o700 });
   const token = config.join === undefined ? undefined : parseTokenLoosely(config.join);
-  const present = await loadIdentity(config.dataDir, token ? { caHash: token.caHash } : {});
+  await completeReplacement(config.dataDir);
+  const present = await loadIdentity(config.dataDir, token);
+  if (present && token && config.join !== undefined && tokenStanding(present, token) === 'newer')
+    return rejoin(deps, config, config.join, present, names);
   if (present) return comeBack(deps, config, await named(deps, config, present), names);
   const restored = await readFoundingFacts(config.dataDir);
   if (restored && config.join !== undefined) {
@@ -69,20 +80,42 @@ export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames
     });
     return finish(deps, config, identity, [], true);
   }
-  const result = await join(
-    deps.clock,
-    config.join,
-    {
-      nodeName: config.name,
-      peerId: keys.peerId,
-      addresses: [...names.addresses, ...names.dnsNames],
-      formats: FORMATS,
-      kubernetes: NEWEST_MINOR,
-    },
-    { host: config.listenAddress ?? '0.0.0.0', port: config.p2pPort },
-  );
+  const result = await joinAs(deps, config, config.join, keys, names);
   const enrolment = await finish(deps, config, joinedIdentity(keys, result), result.peers, false);
   return { ...enrolment, joinedFrom: result.localAddress };
+}
+
+function joinAs(
+  { clock }: Deps,
+  config: AgentConfig,
+  token: string,
+  { nodeName, peerId }: Pick<NodeIdentity, 'nodeName' | 'peerId'>,
+  names: MachineNames,
+) {
+  const addresses = [...names.addresses, ...names.dnsNames];
+  const joiner = { nodeName, peerId, addresses, formats: FORMATS, kubernetes: NEWEST_MINOR };
+  return join(clock, token, joiner, { host: config.listenAddress ?? '0.0.0.0', port: config.p2pPort });
+}
+
+/** Gets the keys of a rotation that this machine missed. It stays the same peer, with its store and its volumes. */
+async function rejoin(
+  deps: Deps,
+  config: AgentConfig,
+  token: string,
+  before: NodeIdentity,
+  names: MachineNames,
+): Promise<Enrolment> {
+  const result = await joinAs(deps, config, token, before, names);
+  if (result.clusterId !== before.clusterId) throw new Error('the join token leads to another cluster');
+  const identity: NodeIdentity = {
+    ...joinedIdentity(before, result),
+    formerCaHashes: withFormerCa(result.formerCaHashes, before.caCertPem),
+    // Only its store key is left to replace.
+    rotation: { id: '', stage: 'retired', peers: [] },
+  };
+  await replaceIdentity(config.dataDir, identity);
+  deps.log.info("joined again with the cluster's new keys");
+  return { ...(await comeBack(deps, config, identity, names)), peers: result.peers };
 }
 
 /** The token's CA hash, without asking whether it has expired: a machine that has joined already only compares it. */
@@ -121,6 +154,7 @@ async function comeBack(
   });
   const ca = await ClusterCa.load(deps, renewed.caCertPem, renewed.caKeyPem);
   const { join: token } = config;
+  const parsed = token === undefined ? undefined : parseTokenLoosely(token);
   const { nodeName, peerId } = renewed;
   const joiner = { nodeName, peerId, addresses: names.addresses, formats: FORMATS, kubernetes: NEWEST_MINOR };
   return {
@@ -128,7 +162,7 @@ async function comeBack(
     ca,
     peers: [],
     // What else the answer holds is what this machine has.
-    ...(token === undefined || parseTokenLoosely(token).dials
+    ...(token === undefined || !parsed || parsed.dials || tokenStanding(renewed, parsed) !== 'current'
       ? {}
       : { askToken: async () => (await join(deps.clock, token, joiner)).peers }),
     founded: existsSync(joinPath(config.dataDir, FOUNDER_FILE)),

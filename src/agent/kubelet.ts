@@ -28,6 +28,7 @@ export interface NodeDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly tracer?: Tracer;
+  readonly tokenKeys?: NonNullable<KubeletDeps['tokenKeys']>;
 }
 
 export interface NodeKubeletDeps

@@ -52,6 +52,13 @@ export interface Mesh extends MeshView {
   readonly stopped: AbortSignal;
   /** Cuts this peer off from all others for a time. */
   isolate(seconds: number): void;
+  /** For new connections: the keys that this peer shows, and those that it accepts, the oldest first. */
+  useKeys(own: MeshKeySet & Pick<NodeIdentity, 'membership'>, trusted: readonly MeshKeySet[]): void;
+}
+
+interface MeshKeySet {
+  readonly caCertPem: string;
+  readonly clusterSecret: MeshSecret;
 }
 
 /** What the mesh has to know of who this peer is. */
@@ -71,6 +78,10 @@ export function createMesh(
   own: Omit<PeerAttributes, 'address'>,
 ): Mesh {
   const { identity, peers } = enrolment;
+  let shown: Pick<NodeIdentity, 'membership'> = identity;
+  let accepted: readonly MeshKeySet[] = [identity];
+  const verify = (peerId: string, hello: Uint8Array, { caCertPem }: MeshKeySet) =>
+    verifyHello({ clusterId: identity.clusterId, caCertPem }, peerId, hello, base.clock.nowMs());
   const isolation = new Isolation(base);
   const announced = () => [`${address.current}:${config.p2pPort}`];
   const ownHosts = () => address.all.filter((ip) => address.has(ip));
@@ -84,9 +95,10 @@ export function createMesh(
     mdns: config.mdns,
     book: fileAddressBook(join(config.dataDir, 'peers.json'), base.log),
     admission: {
-      hello: (self) => membershipHello(identity, self.addresses, gate.own, ownHosts()),
+      hello: (self) => membershipHello(shown, self.addresses, gate.own, ownHosts()),
       admit: (peerId, hello) => {
-        const verdict = verifyHello(identity, peerId, hello, base.clock.nowMs());
+        const verdicts = accepted.map((keys) => verify(peerId, hello, keys));
+        const verdict = verdicts.find(({ ok }) => ok) ?? verdicts[0] ?? { ok: false, reason: 'no CA is trusted' };
         if (!verdict.ok) return verdict;
         const { nodeName: name, addresses, hosts, formats, witness } = verdict;
         const peer = {
@@ -151,6 +163,10 @@ export function createMesh(
     announce,
     describe,
     isolate,
+    useKeys(keys, trusted) {
+      [shown, accepted] = [keys, trusted];
+      transport.useSecrets(keys.clusterSecret, trusted[1]?.clusterSecret);
+    },
     stopped: ended.signal,
     gossipState(replica) {
       state = () => stateOf(replica);

@@ -15,6 +15,7 @@ import { warningExecutor } from '../cluster/partition-warnings.js';
 import { createKindPolicies } from '../cluster/kind-policies.js';
 import { majorityExecutor } from '../cluster/majority.js';
 import { majorityState, withoutMajority } from '../cluster/majority-state.js';
+import { rotationExecutor } from '../cluster/rotation/record.js';
 import { deadNodes } from '../cluster/liveness.js';
 import type { MeshView } from './mesh.js';
 import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';
@@ -61,7 +62,7 @@ export function createStore(
       policies: kinds,
       executor: tracedExecutor(
         fencedExecutor(
-          majorityExecutor(warningExecutor(executor, outOfReach, handicap), {
+          majorityExecutor(rotationExecutor(warningExecutor(executor, outOfReach, handicap)), {
             policies: kinds,
             metrics: base.metrics,
             standing: () => replica.standing,

@@ -25,6 +25,7 @@ import type { Certificates } from '../security/identity/certificates.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
+import type { KeyRotation } from './key-rotation.js';
 import type { Mesh } from './mesh.js';
 import { prepareDemotion, RoleChange } from './role.js';
 import { WORKER_DIRECTORY } from '../security/ca/has-identity.js';
@@ -37,10 +38,13 @@ export interface WorkersParts {
   readonly identity: Pick<NodeIdentity, 'clusterId' | 'clusterCidr' | 'serviceCidr' | 'nodeName'>;
   /** The CA that signs now. */
   readonly ca: () => ClusterCa;
+  readonly rotation: Pick<KeyRotation, 'closedFor'>;
   readonly certificates: Pick<Certificates, 'tls' | 'refresh'>;
   readonly mesh: Pick<Mesh, 'peerMesh'>;
   readonly replica: Replica;
-  readonly api: Pick<ApiPipeline, 'client' | 'reads' | 'workerScopes'> & { clientOf(user: UserInfo): Client };
+  readonly api: Pick<ApiPipeline, 'client' | 'reads' | 'workerScopes' | 'serviceAccounts'> & {
+    clientOf(user: UserInfo): Client;
+  };
   readonly directory: WorkerDirectory;
   /** Ends the agent. */
   readonly onFailure: (error: unknown) => void;
@@ -108,12 +112,16 @@ export function createWorkers(base: ComponentBase, config: AgentConfig, parts: W
     peers()
       .flatMap(({ name, attributes }) => (attributes['version'] && !attributes[SERVES_WORKERS] ? [name] : []))
       .join(', ');
-  const refusal = () => (outdatedPeers() === '' ? undefined : `workers can join once ${outdatedPeers()} is upgraded`);
+  const refusal = () =>
+    outdatedPeers() === ''
+      ? parts.rotation.closedFor('a join')
+      : `workers can join once ${outdatedPeers()} is upgraded`;
 
   const info = (): FeedInfo => ({
     peer: nodeName,
     ca: certificates.tls.ca,
     issuer: parts.ca().certPem,
+    tokenKeys: api.serviceAccounts.keys.currentIds(),
     servers: peers().flatMap(({ attributes: { address, apiPort }, observedHosts }) =>
       typeof address === 'string' && typeof apiPort === 'number'
         ? [...new Set([address, ...observedHosts])]

@@ -16,7 +16,7 @@ export const NODE_BOOTSTRAPPERS = `${BOOTSTRAPPERS}:kubeadm:default-node-token`;
 export const CLUSTER_INFO = Object.freeze({ namespace: 'kube-public', name: 'cluster-info' });
 export const SIGNATURE_PREFIX = 'jws-kubeconfig-';
 
-const TYPE = 'bootstrap.kubernetes.io/token';
+export const BOOTSTRAP_TOKEN_TYPE = 'bootstrap.kubernetes.io/token';
 const TOKEN = /^([a-z0-9]{6})\.([a-z0-9]{16})$/;
 const EXTRA_GROUP = /^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$/;
 
@@ -39,7 +39,8 @@ export function splitBootstrapToken(text: string): { readonly id: string; readon
 
 /** Undefined unless the Secret holds a well-formed token, which may have expired. */
 export function bootstrapTokenOf({ metadata, type, data }: DeepReadonly<Secret>): BootstrapToken | undefined {
-  if (type !== TYPE || metadata.namespace !== BOOTSTRAP_NAMESPACE || metadata.deletionTimestamp) return undefined;
+  if (type !== BOOTSTRAP_TOKEN_TYPE || metadata.namespace !== BOOTSTRAP_NAMESPACE || metadata.deletionTimestamp)
+    return undefined;
   const field = (key: string) => Buffer.from(data?.[key] ?? '', 'base64').toString();
   const token = splitBootstrapToken(`${field('token-id')}.${field('token-secret')}`);
   if (!token || metadata.name !== bootstrapSecretName(token.id)) return undefined;
@@ -71,7 +72,7 @@ export function bootstrapSecret(id: string, secret: string, expiresMs: number): 
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { namespace: BOOTSTRAP_NAMESPACE, name: bootstrapSecretName(id) },
-    type: TYPE,
+    type: BOOTSTRAP_TOKEN_TYPE,
     data: Object.fromEntries(encoded),
   };
 }

@@ -8,5 +8,7 @@ export interface TlsMaterial {
 
 /** Calls with every new certificate, for connections from then on, until the returned function is called. */
 export interface TlsRenewals {
+  /** The newest. */
+  readonly tls?: TlsMaterial;
   onRenewal(listener: (tls: TlsMaterial) => void): () => void;
 }

@@ -26,6 +26,7 @@ const COMMANDS: readonly Entry[] = [
   { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
   { name: 'token', summary: 'Create, list and revoke join tokens', load: () => import('./commands/token.js') },
   { name: 'peer', summary: 'List, remove, promote and demote peers', load: () => import('./commands/peer.js') },
+  { name: 'rotate', summary: "Replace the cluster's keys", load: () => import('./commands/rotate.js') },
   { name: 'link', summary: 'Link this cluster to other clusters', load: () => import('./commands/link.js') },
   {
     name: 'kubeconfig',

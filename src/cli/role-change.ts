@@ -74,6 +74,6 @@ export async function demote(name: string, flags: ConnectionFlags, context: CliC
     await until(client, name, context, ({ workers = [] }) => workers.some((one) => one.name === name && one.ready));
   });
   context.stdout.write(
-    `"${name}" is a worker now. It has deleted the cluster's keys, but a copy of its disk from before still has them\n`,
+    `"${name}" is a worker now. It has deleted the cluster's keys, but a copy of its disk from before still has them: \`skein rotate\` replaces them\n`,
   );
 }

@@ -22,6 +22,7 @@ export class PeerAllowlist {
   private readonly revoked = new Set<string>();
   private readonly listeners: (() => void)[] = [];
   private level = FIRST_FORMAT;
+  private only: ReadonlySet<string> | undefined;
 
   /** @param formats what the build knows. */
   constructor(private readonly formats: VersionRange = FORMATS) {}
@@ -33,12 +34,19 @@ export class PeerAllowlist {
   /** Why that peer is not to be talked to, by its id and, once it has said hello, its formats; undefined when it may. */
   denied({ id, formats }: Pick<PeerInfo, 'id' | 'formats'>): string | undefined {
     if (this.revoked.has(id)) return 'removed from the cluster; it may join again with an empty data directory';
+    if (this.only?.has(id) === false)
+      return 'a key rotation began without this peer; when it has finished, join again with a new token';
     return formats && formatRefusal(this.own, { formats, level: FIRST_FORMAT });
   }
 
   /** The same for what a hello says. */
   refusal(hello: Formats): string | undefined {
     return formatRefusal(this.own, hello);
+  }
+
+  /** Denies all other peers, during a key rotation; undefined ends that. */
+  admitOnly(ids: readonly string[] | undefined): void {
+    this.only = ids && new Set(ids);
   }
 
   isRevoked(id: string): boolean {

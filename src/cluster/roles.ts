@@ -45,6 +45,15 @@ export class RoleRunner implements Service {
     this.work = this.work.then(() => this.settle());
   }
 
+  /** Starts a role again if it is held here, so that it reads its settings again. */
+  restart(role: string): void {
+    this.work = this.work.then(async () => {
+      const term = this.terms.get(role);
+      if (term) await this.end(role, term);
+      await this.settle();
+    });
+  }
+
   /** The roles held here now. */
   held(): readonly string[] {
     return [...this.terms.keys()];

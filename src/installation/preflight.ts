@@ -32,7 +32,7 @@ const PING_TIMEOUT_MS = 10_000;
 export async function preflight(config: PreflightSettings, address: string): Promise<void> {
   await checkDataDir(config.dataDir);
   // Whoever gives another cluster's token is told so, rather than that this machine's agent has the ports.
-  if (config.join !== undefined) await loadIdentity(config.dataDir, { caHash: parseToken(config.join, 0).caHash });
+  if (config.join !== undefined) await loadIdentity(config.dataDir, parseToken(config.join, 0));
   await checkPorts(config, address);
   // An agent that comes back goes on without its engine and waits for it: after a boot the engine may be the later one.
   if (await hasIdentity(config.dataDir)) return;

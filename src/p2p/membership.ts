@@ -53,7 +53,7 @@ const UNWATCHED_EVERY = 40;
 
 const CHANNEL = 'membership';
 const MAX_ATTRIBUTE_BYTES = 4096;
-const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'behindNat', 'joinPort', 'tunnel'];
+const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'behindNat', 'joinPort', 'tunnel', 'keys'];
 type Attributes = Readonly<Record<string, unknown>>;
 
 /**
@@ -68,7 +68,7 @@ type Message =
   | readonly [4]
   | readonly [5, PeerId];
 
-/** A witness is believed only about its addresses and version: it cannot pose as a node or an API server, nor vouch for machines. */
+/** A witness is believed only about its addresses, version and keys: it cannot pose as a node or an API server, nor vouch for machines. */
 function trusted({ witness }: PeerInfo, said: Attributes): Attributes {
   if (!witness) return said;
   const believed = WITNESS_ATTRIBUTES.filter((key) => said[key] !== undefined).map((key) => [key, said[key]] as const);

@@ -19,6 +19,8 @@ export interface Disk {
   onWaiting?(listener: (why: Error | undefined) => void): void;
   /** Moves all of it away, as it is, and says where to; `open` then begins with an empty disk. For damaged data. */
   setAside(): Promise<string>;
+  /** Rewrites the files, so that they keep nothing that was overwritten. */
+  compact?(): Promise<void>;
   /** Whatever can still be read of what was set aside there, in key order; values may be damaged. */
   salvage?(aside: string): AsyncIterable<readonly [key: string, value: Uint8Array]>;
 }

@@ -4,16 +4,25 @@ import { UnreadableData } from './log-entry.js';
 import { META } from './replication/storage.js';
 import { guardIn, Sealing, WrongKey } from './sealing.js';
 
+/** What `reseal` writes at a time, in bytes. */
+const RESEAL_BYTES = 256 * 1024;
+/** No value has this key. */
+const NO_KEY = '\0';
+
 export class SealedDisk implements Disk {
-  private readonly sealing: Sealing | undefined;
+  private sealing: Sealing | undefined;
+  /** During `reseal`: the keys that were written or deleted since it began. */
+  private written: Set<string> | undefined;
   readonly salvage?: NonNullable<Disk['salvage']>;
 
   constructor(
     private readonly disk: Disk,
     /** 32 bytes. */
-    secret: Uint8Array | undefined,
+    private secret: Uint8Array | undefined,
+    /** The key of a `reseal` that was interrupted. */
+    next?: Uint8Array,
   ) {
-    this.sealing = secret && new Sealing(secret);
+    this.sealing = secret && new Sealing(secret, next);
     const salvage = disk.salvage?.bind(disk);
     if (salvage) this.salvage = (aside) => openedEntries(salvage(aside), this.sealing);
   }
@@ -38,10 +47,56 @@ export class SealedDisk implements Disk {
   write(operations: readonly DiskOperation[], options: { readonly sync: boolean }): Promise<void> {
     const { sealing } = this;
     if (!sealing) return this.disk.write(operations, options);
+    if (this.written) for (const { key } of operations) this.written.add(key);
     const sealed = operations.map((operation) =>
       operation.type === 'put' ? { ...operation, value: sealing.close(operation.key, operation.value) } : operation,
     );
     return this.disk.write(sealed, options);
+  }
+
+  /**
+   * Encrypts everything with another key while the disk is in use. Until it resolves, the disk needs both keys; after a failure it
+   * must be repeated with the same one.
+   */
+  async reseal(next: Uint8Array, signal: AbortSignal): Promise<void> {
+    if (!this.secret) throw new Error('the store is not encrypted');
+    const sealing = (this.sealing = new Sealing(this.secret, next));
+    const written = (this.written = new Set());
+    // A value that was replaced after it was read here must not come back.
+    const rewrite = (values: readonly (readonly [string, Uint8Array])[]) =>
+      this.disk.write(
+        values.flatMap(([key, value]) =>
+          written.has(key) ? [] : [{ type: 'put' as const, key, value: sealing.close(key, value) }],
+        ),
+        { sync: true },
+      );
+    try {
+      // Waits for earlier writes, which have the old key.
+      await rewrite([]);
+      // The note first: with the old key alone, the store is then refused and not taken for damaged.
+      const note = await this.get(META);
+      if (note) await rewrite([[META, note]]);
+      let batch: (readonly [string, Uint8Array])[] = [];
+      let bytes = 0;
+      for await (const [key, stored] of this.disk.scan('', '\uffff')) {
+        signal.throwIfAborted();
+        const value = sealing.outdated(key, stored);
+        if (!value) continue;
+        batch.push([key, value]);
+        bytes += value.length;
+        if (bytes < RESEAL_BYTES) continue;
+        await rewrite(batch);
+        [batch, bytes] = [[], 0];
+      }
+      await rewrite(batch);
+      // Not empty, so that it is carried out: it forces out the unsynced writes that were passed over above.
+      await this.disk.write([{ type: 'del', key: NO_KEY }], { sync: true });
+    } finally {
+      this.written = undefined;
+    }
+    await this.disk.compact?.();
+    this.secret = next;
+    this.sealing = new Sealing(next);
   }
 
   close(): Promise<void> {

@@ -47,12 +47,25 @@ export function holdsSecrets(key: string, value: Uint8Array): boolean {
 }
 
 export class Sealing {
-  constructor(private readonly secret: Uint8Array) {}
+  private readonly secret: Uint8Array;
+  private readonly readable: readonly Uint8Array[];
+
+  /** With `next`, values are written with that key and read with either. */
+  constructor(secret: Uint8Array, next?: Uint8Array) {
+    this.secret = next ?? secret;
+    this.readable = next ? [next, secret] : [secret];
+  }
+
+  /** The value in clear text if it is encrypted with the key that is being replaced. */
+  outdated(key: string, value: Uint8Array): Uint8Array | undefined {
+    const [, old] = this.readable;
+    return old && key !== META && value[0] === SEALED ? decrypt(old, key, value) : undefined;
+  }
 
   /** How a value is written. */
   close(key: string, value: Uint8Array): Uint8Array {
     if (key === META) {
-      return seal({ format: GUARD_FORMAT, sealed: value, check: this.check() } satisfies Guard, FIRST_FORMAT);
+      return seal({ format: GUARD_FORMAT, sealed: value, check: checkOf(this.secret) } satisfies Guard, FIRST_FORMAT);
     }
     return holdsSecrets(key, value) ? this.encrypt(key, value) : value;
   }
@@ -61,20 +74,18 @@ export class Sealing {
   open(key: string, value: Uint8Array): Uint8Array {
     if (key === META) return this.openGuard(value);
     if (value[0] !== SEALED) return value;
-    const cipher = createDecipheriv('aes-256-gcm', this.secret, value.subarray(1, 1 + NONCE));
-    cipher.setAAD(Buffer.from(key));
-    cipher.setAuthTag(value.subarray(1 + NONCE, HEAD));
-    try {
-      return Buffer.concat([cipher.update(value.subarray(HEAD)), cipher.final()]);
-    } catch {
-      throw new UnreadableData('an encrypted value is damaged');
+    for (const secret of this.readable) {
+      const opened = decrypt(secret, key, value);
+      if (opened) return opened;
     }
+    throw new UnreadableData('an encrypted value is damaged');
   }
 
   private openGuard(value: Uint8Array): Uint8Array {
     const guard = guardIn(value);
     if (!guard) return value;
-    if (Buffer.compare(guard.check, this.check()) !== 0) throw new WrongKey('the store was encrypted with another key');
+    if (!this.readable.some((secret) => checkOf(secret).equals(guard.check)))
+      throw new WrongKey('the store was encrypted with another key');
     return guard.sealed;
   }
 
@@ -86,9 +97,18 @@ export class Sealing {
     cipher.final();
     return Buffer.concat([Buffer.from([SEALED]), nonce, cipher.getAuthTag(), body]);
   }
+}
 
-  private check(): Uint8Array {
-    return createHmac('sha256', this.secret).update('skein store').digest().subarray(0, 8);
+const checkOf = (secret: Uint8Array) => createHmac('sha256', secret).update('skein store').digest().subarray(0, 8);
+
+function decrypt(secret: Uint8Array, key: string, value: Uint8Array): Uint8Array | undefined {
+  try {
+    const cipher = createDecipheriv('aes-256-gcm', secret, value.subarray(1, 1 + NONCE));
+    cipher.setAAD(Buffer.from(key));
+    cipher.setAuthTag(value.subarray(1 + NONCE, HEAD));
+    return Buffer.concat([cipher.update(value.subarray(HEAD)), cipher.final()]);
+  } catch {
+    return undefined;
   }
 }
 

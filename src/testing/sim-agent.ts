@@ -101,11 +101,17 @@ function createAgent(
   const resourceMetrics = new ResourceMetrics({ reads: pipeline.reads, clock, sampler });
   const metricsApis = new MetricsApis({ ...pipeline, registry, resourceMetrics });
   const api = { ...pipeline, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, random) };
-  const ca = { signRequest: () => Promise.reject(new Error('nothing is signed in a simulation')) };
+  const signRequest = () => Promise.reject(new Error('nothing is signed in a simulation'));
+  const { caCertPem } = IDENTITY;
+  const keyring = {
+    ca: { certPem: caCertPem, signRequest },
+    trustedPem: caCertPem,
+    onKeysChange: () => () => undefined,
+  };
   const control = createControlPlane(
     base,
     { ...SETTINGS, ...settings },
-    { identity: IDENTITY, ca },
+    { identity: IDENTITY, keyring },
     mesh,
     store,
     api,

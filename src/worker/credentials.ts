@@ -7,7 +7,7 @@ import { sameJson } from '../base/same-json.js';
 import type { TlsMaterial, TlsRenewals } from '../base/tls.js';
 import { Controller, type ControllerDeps } from '../client/controller.js';
 import type { HttpConnection } from '../client/http-connection.js';
-import { certificatesIn, isFor, newWorkerKey, publicKeyOf, type WorkerIdentity } from './identity.js';
+import { certificatesIn, isFor, issuerHashOf, newWorkerKey, publicKeyOf, type WorkerIdentity } from './identity.js';
 
 export interface CredentialsDeps extends ControllerDeps {
   readonly save: (identity: WorkerIdentity) => Promise<void>;
@@ -33,6 +33,8 @@ export class WorkerCredentials implements Service, TlsRenewals {
   private readonly controller: Controller;
   private readonly listeners = new Set<(tls: TlsMaterial) => void>();
   private told: Pick<FeedInfo, 'ca' | 'issuer' | 'servers'> | undefined;
+  /** The last certificate of a CA that it has left. Peers switch at different times, and it must not go back. */
+  private former: X509Certificate | undefined;
 
   constructor(
     private readonly deps: CredentialsDeps,
@@ -81,7 +83,10 @@ export class WorkerCredentials implements Service, TlsRenewals {
       throw new Error("the peer's CA bundle lacks the CA that signs");
     await this.change({ ca, servers });
     const own = () => new X509Certificate(this.current.certificates.client);
-    if (!own().verify(signer.publicKey) || clock.nowMs() > renewalDueMs(own())) {
+    const before = own();
+    const isBehind = this.former?.verify(signer.publicKey) === true && issuerHashOf(this.current) !== '';
+    const isOfOtherCa = !before.verify(signer.publicKey) && !isBehind;
+    if (isOfOtherCa || clock.nowMs() > renewalDueMs(own())) {
       const keyPem = newWorkerKey();
       const body = JSON.stringify({ publicKey: publicKeyOf(keyPem).toString('base64') });
       const call = { method: 'POST', path: WORKER_CERTIFICATES_PATH, body };
@@ -89,6 +94,7 @@ export class WorkerCredentials implements Service, TlsRenewals {
       if (!isFor(client, keyPem) || !isFor(serving, keyPem))
         throw new Error('the new certificates are for another key');
       await this.change({ keyPem, certificates: { client, serving } });
+      if (isOfOtherCa && own().verify(signer.publicKey)) this.former = before;
       log.info("renewed this worker's certificates");
     }
     return { requeueAfterMs: Math.min(LOOK_MS, Math.max(LEAST_RENEWAL_MS, renewalDueMs(own()) - clock.nowMs())) };

@@ -56,6 +56,8 @@ const MAX_LINE_BYTES = 16 * 2 ** 20;
 const MAX_UNSENT_BYTES = 2 ** 20;
 /** A feed that ends sooner is not replaced at once: its peer would be asked for all objects in a tight loop. */
 const SHORT_FEED_MS = 500;
+const REFUSED =
+  "this worker's certificate has expired, or it missed a key rotation: run `skein install --join TOKEN` with a new worker token";
 
 export class PeerLink implements Service {
   readonly name = 'peer-link';
@@ -191,7 +193,7 @@ export class PeerLink implements Service {
       }
     } catch (error) {
       if (feed && feed !== this.current && !this.attempts.has(feed)) return;
-      this.problem = errorText(error);
+      this.problem = error instanceof ApiError && [401, 403].includes(error.code) ? REFUSED : errorText(error);
       if (error instanceof ApiError && error.code === 410) this.deps.onRemoved();
     } finally {
       const wasInUse = feed !== undefined && feed === this.current;

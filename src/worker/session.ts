@@ -3,9 +3,12 @@ import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { CA_ANNOTATION, MESH_ANNOTATION } from '../api/workers/nodes.js';
 import type { Envelope, FeedInfo, FeedMessage } from '../api/workers/protocol.js';
+import type { Cancel } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';
+import { keyIdOf } from '../base/key-id.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Random } from '../base/random.js';
+import { sameJson } from '../base/same-json.js';
 import type { ControllerDeps } from '../client/controller.js';
 import { WorkerCredentials } from './credentials.js';
 import { Heartbeat } from './heartbeat.js';
@@ -34,6 +37,7 @@ export class WorkerSession {
   info: FeedInfo | undefined;
   private readonly heartbeat: Heartbeat;
   private readonly firstSync = deferred();
+  private readonly keyListeners = new Set<() => void>();
   private observed: string | undefined;
   private tunnel: unknown;
 
@@ -69,6 +73,15 @@ export class WorkerSession {
     this.services = [link, credentials, this.heartbeat];
   }
 
+  /** For the kubelet. Listeners are also called after each new connection, because a request for a token may have been cut off. */
+  readonly tokenKeys = {
+    isCurrent: (token: string): boolean => this.info?.tokenKeys?.includes(keyIdOf(token) ?? '') ?? true,
+    onChange: (listener: () => void): Cancel => {
+      this.keyListeners.add(listener);
+      return () => void this.keyListeners.delete(listener);
+    },
+  };
+
   /** Resolves when a feed has caught up for the first time. */
   get synced(): Promise<void> {
     return this.firstSync.promise;
@@ -89,12 +102,19 @@ export class WorkerSession {
     if (message.type === 'message') this.deps.onEnvelope?.(message);
     else if (message.type === 'begin') this.observed = message.observed;
     else if (message.type === 'info') {
+      const before = this.info?.tokenKeys;
       this.info = message;
+      if (before && !sameJson(before, message.tokenKeys)) this.tellKeys();
       this.credentials.follow(message);
       this.deps.onPeers?.();
     } else if (message.type === 'synced') {
       this.firstSync.resolve();
       this.heartbeat.connected();
+      this.tellKeys();
     }
+  }
+
+  private tellKeys(): void {
+    for (const listener of this.keyListeners) listener();
   }
 }

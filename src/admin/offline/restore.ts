@@ -14,7 +14,7 @@ import { fillStore } from '../../store/backup/restored-store.js';
 import { LevelDisk, markOf } from '../../store/level-disk.js';
 import type { ObjectRecord } from '../../store/record.js';
 import { SealedDisk } from '../../store/sealed-disk.js';
-import { STORE_KEY_FILE, storeKeyFor } from '../../security/identity/store-key.js';
+import { NEXT_STORE_KEY_FILE, STORE_KEY_FILE, storeKeyFor } from '../../security/identity/store-key.js';
 import { checkBackup, recordsIn, type BackupSummary } from './backup-saving.js';
 import { writeFoundingFacts } from './founding-file.js';
 import { lockStore } from '../../store/level/view.js';
@@ -24,6 +24,7 @@ const OF_A_CLUSTER = [
   'store',
   'store.mark',
   STORE_KEY_FILE,
+  NEXT_STORE_KEY_FILE,
   'pki',
   'founder',
   'peers.json',

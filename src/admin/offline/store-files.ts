@@ -22,7 +22,7 @@ import {
   storedRecord,
   type StoredMeta,
 } from '../../store/replication/storage.js';
-import { readStoreKey } from '../../security/identity/store-key.js';
+import { readNextStoreKey, readStoreKey } from '../../security/identity/store-key.js';
 
 export interface StoreProblem {
   /** A file of the store, or a key in it. */
@@ -45,7 +45,7 @@ async function openView(path: string, repair = false): Promise<StoreView> {
   const key = await readStoreKey(dirname(path));
   const view = await viewStore(path, { repair });
   if (!key) return view;
-  const sealing = new Sealing(key);
+  const sealing = new Sealing(key, await readNextStoreKey(dirname(path)));
   return { scan: (from, to) => openedEntries(view.scan(from, to), sealing), close: () => view.close() };
 }
 

@@ -4,19 +4,43 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { renameForGood } from '../../base/directories.js';
 import type { MeshKeys } from '../../p2p/libp2p/identity.js';
+import { tokenStanding, withFormerCa } from '../../security/ca/ca-hash.js';
 import { hasIdentity, WITNESS_FILE } from '../../security/ca/has-identity.js';
+import type { OwnRotation } from '../../security/ca/identity-store.js';
+import type { WitnessGrant } from '../../security/ca/join-protocol.js';
+import { parseToken } from '../../security/ca/token.js';
 import { FORMATS } from '../../store/formats.js';
 import type { AgentConfig } from '../config.js';
 import type { MeshEnrolment } from '../mesh.js';
 
-interface WitnessIdentity {
+export interface WitnessIdentity {
   readonly nodeName: string;
   readonly clusterId: string;
   readonly caCertPem: string;
   readonly peerKey: Uint8Array;
   readonly membership: Uint8Array;
   readonly clusterSecret: MeshKeys;
+  readonly rotation?: OwnRotation<WitnessGrant> | undefined;
+  readonly formerCaHashes?: readonly string[];
 }
+
+type GrantedKeys = Pick<WitnessIdentity, 'caCertPem' | 'membership' | 'clusterSecret'>;
+
+const bytesOf = (base64: string) => new Uint8Array(Buffer.from(base64, 'base64'));
+const base64Of = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64');
+
+export const keysIn = ({ caCertPem, membership, prologue, tag }: WitnessGrant): GrantedKeys => ({
+  caCertPem,
+  membership: bytesOf(membership),
+  clusterSecret: { prologue: bytesOf(prologue), tag },
+});
+
+export const grantOf = ({ caCertPem, membership, clusterSecret }: GrantedKeys): WitnessGrant => ({
+  caCertPem,
+  membership: base64Of(membership),
+  prologue: base64Of(clusterSecret.prologue),
+  tag: clusterSecret.tag,
+});
 
 /** On disk, bytes in base64. */
 type Saved = Pick<WitnessIdentity, 'nodeName' | 'clusterId' | 'caCertPem'> &
@@ -32,31 +56,42 @@ export async function enrolWitness(
     p2pPort,
   }: Pick<AgentConfig, 'dataDir' | 'join' | 'name' | 'listenAddress' | 'p2pPort'>,
   addresses: readonly string[],
-): Promise<MeshEnrolment> {
+): Promise<MeshEnrolment & { readonly identity: WitnessIdentity }> {
   if (await hasIdentity(dataDir)) {
     throw new Error(`${dataDir} belongs to a full peer, not a witness: empty it, or name another with --data-dir`);
   }
   const present = await load(dataDir);
-  if (present) return { identity: present, peers: [] };
+  if (present && !isNewer(present, token)) return { identity: present, peers: [] };
   if (token === undefined) throw new Error('a witness joins an existing cluster: it needs --join TOKEN');
   // What only a first start needs is not kept in memory by the others.
   const [{ joinAsWitness }, { newPeerKey, peerIdOf }] = await Promise.all([
     import('../../security/ca/join-client.js'),
     import('../../p2p/libp2p/identity.js'),
   ]);
-  const peerKey = await newPeerKey();
-  const joiner = { nodeName: name, peerId: peerIdOf(peerKey), addresses, formats: FORMATS };
+  const peerKey = present?.peerKey ?? (await newPeerKey());
+  const nodeName = present?.nodeName ?? name;
+  const joiner = { nodeName, peerId: peerIdOf(peerKey), addresses, formats: FORMATS };
   const reply = await joinAsWitness(clock, token, joiner, { host: listenAddress ?? '0.0.0.0', port: p2pPort });
+  if (present && reply.clusterId !== present.clusterId) throw new Error('the join token leads to another cluster');
   const identity: WitnessIdentity = {
-    nodeName: name,
+    nodeName,
     clusterId: reply.clusterId,
-    caCertPem: reply.caCertPem,
     peerKey,
-    membership: Buffer.from(reply.membership, 'base64'),
-    clusterSecret: { prologue: Buffer.from(reply.prologue, 'base64'), tag: reply.tag },
+    ...keysIn(reply),
+    ...(present && { formerCaHashes: withFormerCa(present.formerCaHashes, present.caCertPem) }),
   };
-  await save(dataDir, identity);
+  await saveWitness(dataDir, identity);
   return { identity, peers: reply.peers, joinedFrom: reply.localAddress };
+}
+
+/** Whether the token is for keys that the cluster got while this witness was away. */
+function isNewer(present: WitnessIdentity, token: string | undefined): boolean {
+  try {
+    return token !== undefined && tokenStanding(present, parseToken(token, 0)) === 'newer';
+  } catch {
+    // A witness that has joined needs no token.
+    return false;
+  }
 }
 
 async function load(dataDir: string): Promise<WitnessIdentity | undefined> {
@@ -68,28 +103,15 @@ async function load(dataDir: string): Promise<WitnessIdentity | undefined> {
   if (text === undefined) return undefined;
   try {
     const { peerKey, membership, prologue, tag, ...rest } = JSON.parse(text) as Saved;
-    const bytes = (part: string) => new Uint8Array(Buffer.from(part, 'base64'));
-    return {
-      ...rest,
-      peerKey: bytes(peerKey),
-      membership: bytes(membership),
-      clusterSecret: { prologue: bytes(prologue), tag },
-    };
+    return { ...rest, peerKey: bytesOf(peerKey), ...keysIn({ caCertPem: rest.caCertPem, membership, prologue, tag }) };
   } catch (cause) {
     throw new Error(`${path} cannot be read: empty ${dataDir} and join again`, { cause });
   }
 }
 
-async function save(dataDir: string, { peerKey, membership, clusterSecret, ...rest }: WitnessIdentity): Promise<void> {
-  const text = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64');
-  const { prologue, tag } = clusterSecret;
-  const saved: Saved = {
-    ...rest,
-    peerKey: text(peerKey),
-    membership: text(membership),
-    prologue: text(prologue),
-    tag,
-  };
+export async function saveWitness(dataDir: string, identity: WitnessIdentity): Promise<void> {
+  const { peerKey, membership: _membership, clusterSecret: _secret, ...rest } = identity;
+  const saved: Saved = { ...rest, peerKey: base64Of(peerKey), ...grantOf(identity) };
   const path = join(dataDir, WITNESS_FILE);
   const file = await open(`${path}.new`, 'w', 0o600);
   try {

@@ -31,6 +31,8 @@ import { witnessNetwork } from '../../cluster/witness/witness-network.js';
 import { removeDamagedStores, scrubStore } from '../../cluster/witness/scrub.js';
 import { JoinGateway } from './join-gateway.js';
 import { enrolWitness } from './witness-identity.js';
+import { OnDemandRotation } from '../../cluster/rotation/on-demand.js';
+import { certificateHash } from '../../security/ca/ca-hash.js';
 import type { RunOptions } from '../run-options.js';
 
 /** Nobody asks a witness for the past. */
@@ -82,7 +84,19 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, removed);
   const gateway = new JoinGateway(base, mesh.peerMesh, { host: listenHostOf(config, address), port: config.apiPort });
-  const group = new ServiceGroup('witness', [address, ...mesh.services, replica, search, gatekeeper, gateway], log);
+  const rotationDeps = { ...base, mesh: mesh.peerMesh, store: replica };
+  const rotation = new OnDemandRotation({
+    ...rotationDeps,
+    held: { activeCa: certificateHash(enrolment.identity.caCertPem), rotation: enrolment.identity.rotation },
+    load: async () => {
+      const { RotationParticipant } = await import('../../cluster/rotation/participant.js');
+      const { WitnessKeys } = await import('./witness-keys.js');
+      const keys = new WitnessKeys({ ...base, mesh }, config.dataDir, enrolment.identity);
+      return { participant: new RotationParticipant({ ...rotationDeps, keys, gate, transport }) };
+    },
+  });
+  const services = [address, rotation.early, ...mesh.services, replica, search, gatekeeper, gateway, rotation];
+  const group = new ServiceGroup('witness', services, log);
   mesh.gossipState(replica);
   const forget = address.onChange(() => mesh.announce());
   await group.start(onProgress);

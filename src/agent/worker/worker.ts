@@ -99,7 +99,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   });
   onPeers(() => apiPort.review());
 
-  const deps = { ...base, client };
+  const deps = { ...base, client, tokenKeys: session.tokenKeys };
   const listenHost = listenHostOf(config, address);
   const network = createWorkerNetwork({ config, listenHost, address, session, links, onPeers });
   const registry = createWorkerImages(deps, config, () => link.client.connection);

@@ -30,6 +30,10 @@ type Described = Pick<KubeObject, 'metadata'> | undefined;
 export const workerIdOf = (node: Described): string | undefined => node?.metadata.annotations?.[WORKER_ID];
 export const isWorkerNode = (node: Described): boolean => node?.metadata.labels?.[KUBELET_LABEL] === WORKER_KUBELET;
 
+/** Whether the Node is a worker's whose certificate another CA signed. */
+export const isOfOtherCa = (node: Described, caHash: string): boolean =>
+  isWorkerNode(node) && (node?.metadata.annotations?.[CA_ANNOTATION] ?? caHash) !== caHash;
+
 const isAllowedBy = (label: string) => (node: Described) =>
   (!isWorkerNode(node) && workerIdOf(node) === undefined) || node?.metadata.labels?.[label] === 'true';
 

@@ -37,6 +37,8 @@ export interface FeedInfo {
   /** The CA certificates to trust, and the one that signs now; PEM. */
   readonly ca: string;
   readonly issuer: string;
+  /** Ids of the current service account keys: pods' tokens of other keys are replaced. */
+  readonly tokenKeys?: readonly string[];
   readonly peers: readonly FeedPeer[];
   /** Ids of removed peers whose Nodes still exist: no tunnel is kept to them. */
   readonly removed?: readonly string[];

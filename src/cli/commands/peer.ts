@@ -65,6 +65,12 @@ async function remove(name: string, flags: ConnectionFlags & { force?: boolean }
     const answer = await client.connection.json<{ registered: number; worker?: string }>({ method: 'DELETE', path });
     if (answer.worker !== undefined) return void context.stdout.write(`worker "${name}" removed\n`);
     context.stdout.write(`peer "${name}" removed; ${answer.registered} registered\n`);
+    // A witness never had the keys.
+    if (!status.registered?.some((peer) => peer.witness && (peer.name === name || peer.id === name))) {
+      context.stderr.write(
+        "Its disk still holds the cluster's keys and Secrets. Unless you erase it yourself, run `skein rotate` now.\n",
+      );
+    }
   } catch (error) {
     if (isNotFound(error)) throw new CliError(`no peer "${name}" is registered`, 1, { cause: error });
     throw error;

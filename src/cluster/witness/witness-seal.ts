@@ -6,6 +6,7 @@
  * The same content is encrypted to the same text, so that the witness can tell what a write changed as any other peer does.
  */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto';
+import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import {
@@ -34,17 +35,17 @@ interface SealedObject extends KubeObject {
 }
 
 export class WitnessSeal {
-  private readonly key: Buffer;
-  private readonly nonceKey: Buffer;
+  private readonly keys: DerivedKeys<{ readonly key: Buffer; readonly nonceKey: Buffer }>;
   private readonly outgoing = toWitness({
     frame: (bytes) => this.closedFrame(bytes),
     record: (bytes) => this.closedRecord(bytes),
   });
 
-  constructor(clusterSecret: Uint8Array) {
-    const derive = (use: string) => Buffer.from(hkdfSync('sha256', clusterSecret, new Uint8Array(0), use, 32));
-    this.key = derive('skein witness seal v1');
-    this.nonceKey = derive('skein witness nonce v1');
+  constructor(clusterSecret: SecretSource) {
+    this.keys = new DerivedKeys(clusterSecret, (secret) => {
+      const derive = (use: string) => Buffer.from(hkdfSync('sha256', secret, new Uint8Array(0), use, 32));
+      return { key: derive('skein witness seal v1'), nonceKey: derive('skein witness nonce v1') };
+    });
   }
 
   /** A message of a full peer as a witness may have it; undefined when it may not. */
@@ -153,15 +154,22 @@ export class WitnessSeal {
   }
 
   private encryptBytes(bytes: Uint8Array): Buffer {
-    const nonce = createHmac('sha256', this.nonceKey).update(bytes).digest().subarray(0, NONCE_BYTES);
-    const cipher = createCipheriv('aes-256-gcm', this.key, nonce);
+    const { key, nonceKey } = this.keys.active;
+    const nonce = createHmac('sha256', nonceKey).update(bytes).digest().subarray(0, NONCE_BYTES);
+    const cipher = createCipheriv('aes-256-gcm', key, nonce);
     return Buffer.concat([nonce, cipher.update(bytes), cipher.final(), cipher.getAuthTag()]);
   }
 
   private decryptBytes(bytes: Buffer): Buffer {
-    const decipher = createDecipheriv('aes-256-gcm', this.key, bytes.subarray(0, NONCE_BYTES));
-    decipher.setAuthTag(bytes.subarray(-TAG_BYTES));
-    return Buffer.concat([decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()]);
+    for (const { key } of this.keys.trusted) {
+      const opened = orUndefined(() => {
+        const decipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(0, NONCE_BYTES));
+        decipher.setAuthTag(bytes.subarray(-TAG_BYTES));
+        return Buffer.concat([decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()]);
+      });
+      if (opened) return opened;
+    }
+    throw new Error('not sealed with a trusted key');
   }
 }
 

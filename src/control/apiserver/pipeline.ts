@@ -3,6 +3,7 @@
  * answers requests with, which is made with the store. Whoever serves the API (the agent, tests, measurements) serves this one.
  */
 import type { Clock } from '../../base/clock.js';
+import type { SecretSource } from '../../base/derived-keys.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -97,7 +98,7 @@ export interface ApiPipelineDeps {
   readonly store: ObjectStore;
   readonly writes: WritePipeline;
   /** What keys of service account tokens and of the front proxy are derived from; the same on every peer. */
-  readonly clusterSecret: Uint8Array;
+  readonly clusterSecret: SecretSource;
   readonly heartbeats?: NodeHeartbeats;
   readonly endpointHost?: ResolverDeps['endpointHost'];
 }

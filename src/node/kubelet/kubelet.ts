@@ -28,7 +28,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { ClaimMounter } from '../volumes/claims/claim-volumes.js';
 import { objectSource } from '../volumes/object-source.js';
 import { PodVolumes, type PodFiles, type PodVolumesDeps } from '../volumes/pod-volumes.js';
-import { ServiceAccountTokens } from '../volumes/service-account-tokens.js';
+import { ServiceAccountTokens, type TokenKeys } from '../volumes/service-account-tokens.js';
 import { StorageOperations } from '../volumes/storage-operations.js';
 import { admit } from './admission.js';
 import { NOTE, type BackoffRule } from './container-notes.js';
@@ -77,6 +77,8 @@ export interface KubeletDeps {
   readonly devices?: PodDevices;
   /** Lets pods go on until Services send their requests elsewhere. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
+  /** Without it, pods' tokens are replaced only when they are due. */
+  readonly tokenKeys?: TokenKeys;
   /** Where pods' files are kept; on this machine's disk unless told. */
   readonly files?: (sources: PodVolumesDeps) => PodFiles;
 }
@@ -208,6 +210,7 @@ export class Kubelet implements Service {
     if (!this.knowsPods) await this.knownPods.start();
     this.cancels.push(this.deps.runtime.onEvent(({ podUid }) => this.states.has(podUid) && this.queue.add(podUid)));
     if (this.deps.devices) this.cancels.push(this.deps.devices.onChange((uid) => this.queue.add(uid)));
+    if (this.deps.tokenKeys) this.cancels.push(this.deps.tokenKeys.onChange(() => this.refreshAllVolumes()));
     this.loops = Array.from({ length: QUEUE_WORKERS }, () => this.work());
     void this.pods.synced.then(() => this.sweepAndLog());
     this.cancels.push(this.deps.clock.interval(this.options.sweepMs ?? 60_000, () => void this.sweepAndLog()));
@@ -408,6 +411,13 @@ export class Kubelet implements Service {
     const { security = PLAIN_NODE } = this.options.context;
     const unsupported = admitSecurity(pod, security) ?? unsupportedFeature(pod, this.deps.runtime);
     return this.deps.refusal?.(pod) ?? unsupported ?? admit(pod, others, node);
+  }
+
+  private refreshAllVolumes(): void {
+    for (const uid of this.states.keys()) {
+      this.refreshedMs.set(uid, -Infinity);
+      this.queue.add(uid);
+    }
   }
 
   /** ConfigMaps, Secrets and downward API files follow their sources while the pod runs. */

@@ -23,18 +23,27 @@ export interface WantedToken {
   readonly expirationSeconds: number;
 }
 
+/** Tells tokens whose signing key has been replaced. */
+export interface TokenKeys {
+  isCurrent(token: string): boolean;
+  onChange(listener: () => void): () => void;
+}
+
 /** As the kubelet: a token is replaced when so much of its life is over, */
 const REFRESH_SHARE = 0.8;
 /** and in any case after a day. */
 const MAX_AGE_SECONDS = 24 * 3600;
 
 export class ServiceAccountTokens implements TokenSource {
-  constructor(private readonly deps: { readonly client: Client; readonly clock: Clock }) {}
+  constructor(
+    private readonly deps: { readonly client: Client; readonly clock: Clock; readonly tokenKeys?: TokenKeys },
+  ) {}
 
   async token(pod: Pod, wanted: WantedToken, present: string | undefined): Promise<string> {
-    const { clock } = this.deps;
+    const { clock, tokenKeys } = this.deps;
     const times = present === undefined ? undefined : timesOf(present, pod, wanted);
-    if (present !== undefined && times && clock.nowMs() < refreshAtMs(times)) return present;
+    if (present !== undefined && times && clock.nowMs() < refreshAtMs(times) && (tokenKeys?.isCurrent(present) ?? true))
+      return present;
     try {
       return await this.request(pod, wanted);
     } catch (error) {

@@ -9,7 +9,7 @@ import { hostPortOf, parseHostPort, tcpMultiaddr } from './address.js';
 import { meshKeysOf, type MeshSecret } from './identity.js';
 
 export interface MdnsDiscoveryOptions {
-  readonly clusterSecret: MeshSecret;
+  readonly clusterSecret: () => MeshSecret;
   readonly logger: () => ComponentLogger;
   readonly self: () => { readonly id: PeerId; readonly addresses: readonly string[] };
   readonly found: (id: PeerId, addresses: readonly string[]) => void;
@@ -34,6 +34,11 @@ export class MdnsDiscovery {
     return this.settled;
   }
 
+  /** Continues a search under the present secret. */
+  async restart(): Promise<void> {
+    if (this.running) await Promise.all([this.set(false), this.set(true)]);
+  }
+
   private create(): PeerDiscovery & Startable {
     const { clusterSecret, logger, self, found } = this.options;
     const own = () => {
@@ -45,7 +50,7 @@ export class MdnsDiscovery {
       logger: logger(),
       addressManager: { getAddresses: own },
     } as unknown as MulticastDNSComponents;
-    const search = mdns({ serviceTag: `_${meshKeysOf(clusterSecret).tag}._udp.local` })(components);
+    const search = mdns({ serviceTag: `_${meshKeysOf(clusterSecret()).tag}._udp.local` })(components);
     search.addEventListener('peer', ({ detail }) => {
       const addresses = detail.multiaddrs.map(hostPortOf).filter((address) => address !== undefined);
       found(detail.id.toString() as PeerId, addresses);

@@ -5,21 +5,21 @@ import { privateKeyFromProtobuf } from '@libp2p/crypto/keys';
 import { gossipsub, type GossipSub } from '@libp2p/gossipsub';
 import { identify, type Identify } from '@libp2p/identify';
 import type { Libp2p, ServiceMap } from '@libp2p/interface';
-import { noise } from '@libp2p/noise';
+import type { NoiseComponents } from '@libp2p/noise';
 import { ping, type Ping } from '@libp2p/ping';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
 import { tcpMultiaddr, type HostPort } from './address.js';
-import { batchedSends } from './batched-sends.js';
-import { meshKeysOf, type MeshSecret } from './identity.js';
+import { encrypterOf } from './encrypters.js';
+import type { MeshSecret } from './identity.js';
 
 /** Time for the round trips that encrypt a connection, in milliseconds. */
 export const HANDSHAKE_MS = 5_000;
 
 export interface NodeServices extends ServiceMap {
-  /** For the relay, which is added to the running node when it is needed. */
-  readonly parts: { readonly components: CircuitRelayTransportComponents };
+  /** For the relay and for new handshakes, which are added to the running node when they are needed. */
+  readonly parts: { readonly components: CircuitRelayTransportComponents & NoiseComponents };
   readonly identify: Identify;
   readonly ping: Ping;
   readonly pubsub: GossipSub;
@@ -43,7 +43,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
     privateKey: privateKeyFromProtobuf(options.privateKey),
     addresses: { listen: [tcpMultiaddr(options.listen).toString()] },
     transports: [tcp()],
-    connectionEncrypters: [batchedSends(noise({ prologueBytes: meshKeysOf(options.clusterSecret).prologue }))],
+    connectionEncrypters: [encrypterOf(options.clusterSecret)],
     // A stream may run 4 MiB ahead: 32 ms of a gigabit link, so bulk data never delays heartbeats much.
     streamMuxers: [yamux({ enableKeepAlive: false, streamOptions: { maxStreamWindowSize: 4 * 1024 * 1024 } })],
     connectionManager: {
@@ -63,7 +63,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
       denyOutboundEncryptedConnection: (peerId) => options.denied(peerId.toString()),
     },
     services: {
-      parts: (components: CircuitRelayTransportComponents) => ({ components }),
+      parts: (components: CircuitRelayTransportComponents & NoiseComponents) => ({ components }),
       identify: identify(),
       ping: ping(),
       pubsub: gossipsub({

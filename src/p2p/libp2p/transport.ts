@@ -20,8 +20,9 @@ import { ByteStreams, MAX_STREAMS, STREAM_PROTOCOL, type StreamHandler } from '.
 import { Circuits, relayOf } from './circuits.js';
 import { Dialer } from './dialer.js';
 import { Dials } from './dials.js';
+import { replaceEncrypters } from './encrypters.js';
 import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
-import { peerIdOf } from './identity.js';
+import { peerIdOf, type MeshSecret } from './identity.js';
 import { MdnsDiscovery } from './mdns-discovery.js';
 import { CHANNEL_PROTOCOL, Link, readChannel } from './link.js';
 import { createNode, type Node } from './node.js';
@@ -49,6 +50,7 @@ export class Libp2pTransport implements Transport {
   private readonly id: PeerId;
   private addresses: readonly string[];
   private node: Node | undefined;
+  private secrets: readonly [active: MeshSecret, next?: MeshSecret | undefined];
   private readonly links = new Map<PeerId, Link>();
   private readonly listeners = new Set<TransportEvents>();
   private readonly channels = new Map<string, (from: PeerId, message: Uint8Array) => void>();
@@ -68,6 +70,7 @@ export class Libp2pTransport implements Transport {
     private readonly options: Libp2pTransportOptions,
   ) {
     this.id = peerIdOf(options.privateKey);
+    this.secrets = [options.clusterSecret];
     const { admission, helloTimeoutMs = 5000 } = options;
     this.reception = new Handshake(
       deps,
@@ -76,7 +79,7 @@ export class Libp2pTransport implements Transport {
       (connection, peer) => this.admit(connection, peer),
     );
     this.linkSearch = new MdnsDiscovery({
-      clusterSecret: options.clusterSecret,
+      clusterSecret: () => this.secrets[0],
       logger: () => (this.node as Node).logger,
       self: () => this.self,
       found: (id, addresses) => this.addAddresses({ id, addresses }),
@@ -131,6 +134,7 @@ export class Libp2pTransport implements Transport {
       maxConnections: options.maxConnections ?? 300,
       denied: (peerId) => options.admission.denied?.({ id: peerId as PeerId }) !== undefined,
     });
+    replaceEncrypters(node.services.parts.components, this.secrets[0], this.secrets[1]);
     node.addEventListener('connection:open', (event) => this.reception.opened(event.detail));
     node.addEventListener('connection:close', (event) => this.closed(event.detail));
     const circuits = new Circuits(this.deps, node.services.parts.components, () =>
@@ -246,6 +250,15 @@ export class Libp2pTransport implements Transport {
   searchLink(active: boolean): void {
     this.linkSearch
       .set(this.node !== undefined && (active || this.options.mdns === true))
+      .catch((error: unknown) => this.deps.log.debug('mDNS discovery is not available', { error: errorText(error) }));
+  }
+
+  /** For connections from now on. `next` is the new secret while two are trusted. Not to be called while the transport starts. */
+  useSecrets(active: MeshSecret, next?: MeshSecret): void {
+    this.secrets = [active, next];
+    if (this.node) replaceEncrypters(this.node.services.parts.components, active, next);
+    this.linkSearch
+      .restart()
       .catch((error: unknown) => this.deps.log.debug('mDNS discovery is not available', { error: errorText(error) }));
   }
 

@@ -7,6 +7,7 @@
 import { hkdfSync } from 'node:crypto';
 import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';
 import type { Clock } from '../../base/clock.js';
+import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
 import { TokenRefusal, type Credentials, type TokenAnswer, type TokenAuthenticator } from './authenticator.js';
 
 const ISSUER = 'skein/session';
@@ -26,16 +27,17 @@ interface Claims {
 
 export interface SessionsDeps {
   readonly clock: Clock;
-  readonly clusterSecret: Uint8Array;
+  readonly clusterSecret: SecretSource;
   /** Whether that peer was removed from the cluster. */
   isRevoked(peer: string): boolean;
 }
 
 export class Sessions implements TokenAuthenticator {
-  private readonly key: Uint8Array;
+  private readonly keys: DerivedKeys<Uint8Array>;
 
   constructor(private readonly deps: SessionsDeps) {
-    this.key = new Uint8Array(hkdfSync('sha256', deps.clusterSecret, 'skein', 'session tokens', 32));
+    const derive = (secret: Uint8Array) => new Uint8Array(hkdfSync('sha256', secret, 'skein', 'session tokens', 32));
+    this.keys = new DerivedKeys(deps.clusterSecret, derive);
   }
 
   async issue({
@@ -51,13 +53,14 @@ export class Sessions implements TokenAuthenticator {
       ...(fingerprint === undefined ? {} : { fingerprint }),
       ...(peer === undefined ? {} : { peer }),
     };
+    // With the oldest key, so that a certificate of a CA that is being replaced cannot get a session that outlives it.
     const token = await new SignJWT(claims)
       .setProtectedHeader({ alg: ALGORITHM })
       .setIssuer(ISSUER)
       .setSubject(commonName)
       .setIssuedAt(now)
       .setExpirationTime(exp)
-      .sign(this.key);
+      .sign(this.keys.oldest);
     return { token, expiresMs: exp * 1000 };
   }
 
@@ -71,9 +74,10 @@ export class Sessions implements TokenAuthenticator {
     return { user: { name: sub, groups, ...(fingerprint === undefined ? {} : { extra }) }, audiences: [] };
   }
 
-  private async verify(token: string): Promise<Claims> {
+  private async verify(token: string, [key, ...others] = this.keys.trusted): Promise<Claims> {
+    if (!key) throw new TokenRefusal('this is no session');
     try {
-      const { payload } = await jwtVerify(token, this.key, {
+      const { payload } = await jwtVerify(token, key, {
         algorithms: [ALGORITHM],
         issuer: ISSUER,
         currentDate: new Date(this.deps.clock.nowMs()),
@@ -82,6 +86,7 @@ export class Sessions implements TokenAuthenticator {
       });
       return payload as unknown as Claims;
     } catch (error) {
+      if (error instanceof errors.JWSSignatureVerificationFailed) return this.verify(token, others);
       if (error instanceof errors.JWTExpired) throw new TokenRefusal('the session has ended', { cause: error });
       if (error instanceof errors.JOSEError) throw new TokenRefusal('this is no session', { cause: error });
       throw error;

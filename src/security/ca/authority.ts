@@ -146,6 +146,23 @@ export class ClusterCa {
     return new ClusterCa(certPem, keyPem, new X509Certificate(certPem), await importKey(keyPem), deps);
   }
 
+  /** Another CA's name and key, signed by this one: with it, clients that trust only this CA can verify what the other signs. */
+  async crossSign(otherPem: string): Promise<string> {
+    const other = new X509Certificate(otherPem);
+    const certificate = await X509CertificateGenerator.create({
+      serialNumber: serialNumber(this.deps.random),
+      subject: other.subjectName,
+      issuer: this.certificate.subjectName,
+      notBefore: other.notBefore,
+      notAfter: this.certificate.notAfter,
+      signingAlgorithm: SIGNING_ALGORITHM,
+      publicKey: other.publicKey,
+      signingKey: this.key,
+      extensions: [...other.extensions, await AuthorityKeyIdentifierExtension.create(this.certificate)],
+    });
+    return certificate.toString('pem');
+  }
+
   /** A peer's certificate with a new key: it serves the API with it and is the client `system:node:NAME` elsewhere. */
   async issueServing(request: ServingRequest): Promise<CertificatePem> {
     const { keys, keyPem } = await newKeyPair();

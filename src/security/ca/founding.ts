@@ -78,6 +78,8 @@ export function joinedIdentity(peer: PeerKeys, result: JoinResult): NodeIdentity
     serviceCidr: result.serviceCidr,
     caCertPem: result.caCertPem,
     caKeyPem: result.caKeyPem,
+    ...(result.caChain ? { caChain: result.caChain } : {}),
+    ...(result.formerCaHashes ? { formerCaHashes: result.formerCaHashes } : {}),
     certPem: result.certPem,
     keyPem: result.keyPem,
     membership: Buffer.from(result.membership, 'base64'),

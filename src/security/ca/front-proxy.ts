@@ -5,6 +5,8 @@
  * cluster's secret, so any peer can sign for itself, alone and after a restart.
  */
 import type { Clock } from '../../base/clock.js';
+import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
+import { bundleOf, certificatesIn } from '../../base/tls-renewals.js';
 import { derivedPrivateKey } from './derived-key.js';
 import type { Random } from '../../base/random.js';
 import { ClusterCa, type CertificatePem } from './authority.js';
@@ -15,24 +17,52 @@ const AUTHORITY = 'front-proxy-ca';
 export const FRONT_PROXY_CLIENT = 'front-proxy-client';
 const PURPOSE = 'front proxy authority';
 
+interface Deps {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** One authority, or two during a key rotation. */
 export class FrontProxy {
+  private readonly authorities: DerivedKeys<Authority>;
+
+  constructor(deps: Deps, clusterSecret: SecretSource) {
+    this.authorities = new DerivedKeys(clusterSecret, (secret) => new Authority(deps, secret));
+  }
+
+  /** A certificate of each authority: no two peers show the same one, and each verifies what the others sign. */
+  async authorityPem(): Promise<string> {
+    return bundleOf(await Promise.all(this.authorities.trusted.map((authority) => authority.pem())));
+  }
+
+  /** Whether a published text is one certificate of each authority that will last. */
+  isCurrent(pem: string): boolean {
+    const [published, { trusted }] = [certificatesIn(pem), this.authorities];
+    return published.length === trusted.length && trusted.every((one, i) => one.isCurrent(published[i] ?? ''));
+  }
+
+  /** The certificate to show now; another one in time before it expires. */
+  credentials(): Promise<CertificatePem> {
+    return this.authorities.active.credentials();
+  }
+}
+
+class Authority {
   private readonly keyPem: string;
   private made: Promise<ClusterCa> | undefined;
   private client: (CertificatePem & { readonly dueMs: number }) | undefined;
 
   constructor(
-    private readonly deps: { readonly clock: Clock; readonly random: Random },
+    private readonly deps: Deps,
     clusterSecret: Uint8Array,
   ) {
     this.keyPem = derivedPrivateKey(clusterSecret, PURPOSE).export({ type: 'pkcs8', format: 'pem' }).toString();
   }
 
-  /** A certificate of the authority: no two peers show the same one, and each verifies what the others sign. */
-  async authorityPem(): Promise<string> {
+  async pem(): Promise<string> {
     return (await this.authority()).certPem;
   }
 
-  /** Whether a published text is one certificate of this authority that will last. */
   isCurrent(pem: string): boolean {
     if (pem.split('-----BEGIN CERTIFICATE-----').length !== 2) return false;
     try {
@@ -42,7 +72,6 @@ export class FrontProxy {
     }
   }
 
-  /** The certificate to show now; another one in time before it expires. */
   async credentials(): Promise<CertificatePem> {
     if (this.client === undefined || this.deps.clock.nowMs() > this.client.dueMs) {
       const ca = await this.authority();

@@ -51,6 +51,10 @@ export interface PeerAddress {
 export interface JoinReply extends ClusterFacts {
   readonly caCertPem: string;
   readonly caKeyPem: string;
+  /** See `KeySet.caChain`. */
+  readonly caChain?: readonly string[];
+  /** A worker that becomes a peer may have a token of an earlier CA in its settings. */
+  readonly formerCaHashes?: readonly string[];
   readonly certPem: string;
   /** Base64. */
   readonly clusterSecret: string;
@@ -65,14 +69,18 @@ export interface HandshakeKeys {
   readonly tag: string;
 }
 
-export interface WitnessReply {
-  readonly clusterId: string;
+/** What a witness gets of the cluster's keys. */
+export interface WitnessGrant {
   readonly caCertPem: string;
   /** Base64. */
   readonly prologue: string;
   readonly tag: string;
   /** The signed membership record, base64. */
   readonly membership: string;
+}
+
+export interface WitnessReply extends WitnessGrant {
+  readonly clusterId: string;
   readonly peers: readonly PeerAddress[];
 }
 

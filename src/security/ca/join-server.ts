@@ -29,6 +29,10 @@ export interface JoinServerDeps {
   readonly tokens: TokenStore;
   readonly facts: ClusterFacts;
   readonly clusterSecret: Uint8Array;
+  readonly caChain?: readonly string[] | undefined;
+  readonly formerCaHashes?: readonly string[] | undefined;
+  /** Why no machine can join now. */
+  readonly closed?: string | undefined;
   /** All that a witness gets to know of it. */
   readonly handshakeKeys: () => HandshakeKeys;
   /** The ClusterIP of the Service `kubernetes`. */
@@ -90,6 +94,7 @@ export function refuseJoin(log: Logger, error: unknown): JoinAnswer {
 
 /** Throws why the machine may not join. */
 async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: boolean): Promise<void> {
+  if (deps.closed !== undefined) throw new JoinError('bad-request', deps.closed);
   const token = await deps.tokens.get(request.tokenId);
   checkToken(token, request.tokenSecret, deps.clock.nowMs());
   if (token?.worker) throw new JoinError('unknown-token', 'this token admits only workers');
@@ -124,6 +129,8 @@ async function fullReply(deps: JoinServerDeps, request: JoinRequest): Promise<Jo
     ...deps.facts,
     caCertPem: deps.ca.certPem,
     caKeyPem: deps.ca.keyPem,
+    ...(deps.caChain ? { caChain: deps.caChain } : {}),
+    ...(deps.formerCaHashes ? { formerCaHashes: deps.formerCaHashes } : {}),
     certPem,
     clusterSecret: Buffer.from(deps.clusterSecret).toString('base64'),
     membership: membershipOf(deps, request),
@@ -163,7 +170,7 @@ async function sign(deps: JoinServerDeps, request: JoinRequest): Promise<string>
 
 /** The membership record of a peer, as a founder makes it for itself and a member for who joins. */
 export function issueMembership(
-  ca: ClusterCa,
+  ca: Pick<ClusterCa, 'keyPem'>,
   clusterId: string,
   peer: { readonly nodeName: string; readonly peerId: string; readonly witness?: true },
   nowMs: number,

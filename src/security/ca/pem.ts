@@ -1,13 +1,9 @@
 /** Keys and certificates as PEM text. */
 import 'reflect-metadata';
-import {
-  createHash,
-  createPrivateKey,
-  createPublicKey,
-  webcrypto,
-  X509Certificate as NodeCertificate,
-} from 'node:crypto';
+import { createPrivateKey, createPublicKey, webcrypto, X509Certificate as NodeCertificate } from 'node:crypto';
 import { PemConverter, X509Certificate } from '@peculiar/x509';
+
+export { certificateHash } from './ca-hash.js';
 
 /** ECDSA on P-256: what Kubernetes' own tools make of keys by default is as widely understood, and slower. */
 export const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256' } as const;
@@ -35,13 +31,6 @@ export async function importKey(keyPem: string): Promise<webcrypto.CryptoKey> {
 export async function importPublicKey(keyPem: string): Promise<webcrypto.CryptoKey> {
   const der = createPublicKey(keyPem).export({ format: 'der', type: 'spki' });
   return webcrypto.subtle.importKey('spki', new Uint8Array(der), KEY_ALGORITHM, true, ['verify']);
-}
-
-/** SHA-256 over a certificate's DER, in base64url: what a token pins. Throws when the text is no certificate. */
-export function certificateHash(certPem: string): string {
-  return createHash('sha256')
-    .update(new Uint8Array(new X509Certificate(certPem).rawData))
-    .digest('base64url');
 }
 
 /** True when `certPem` carries a valid signature of the certificate authority `caPem`. */

@@ -41,6 +41,8 @@ export interface JoinToken {
   readonly dials?: true;
   /** Whoever joins with it becomes a worker. */
   readonly worker?: true;
+  /** Of a cluster whose keys were rotated: a machine that missed this recognizes its cluster by it. */
+  readonly clusterId?: string;
 }
 
 /** What the cluster remembers of a token. */
@@ -77,6 +79,7 @@ export async function createToken(
     readonly dials?: boolean;
     readonly worker?: boolean;
     readonly node?: string;
+    readonly clusterId?: string;
   },
 ): Promise<string> {
   const id = Array.from({ length: 6 }, () => ID_ALPHABET[deps.random.int(ID_ALPHABET.length)]).join('');
@@ -91,12 +94,13 @@ export async function createToken(
     ...role,
     ...(request.node === undefined ? {} : { node: request.node }),
   });
-  const { addresses, caHash, dials } = request;
-  return formatToken({ addresses, caHash, id, secret, expiresMs, ...(dials ? { dials } : {}), ...role });
+  const { addresses, caHash, dials, clusterId } = request;
+  const optional = { ...(dials ? { dials } : {}), ...(clusterId ? { clusterId } : {}) };
+  return formatToken({ addresses, caHash, id, secret, expiresMs, ...optional, ...role });
 }
 
 export function formatToken(token: JoinToken): string {
-  const { addresses, caHash, id, secret, expiresMs, dials, worker } = token;
+  const { addresses, caHash, id, secret, expiresMs, dials, worker, clusterId } = token;
   const json = JSON.stringify({
     a: addresses,
     h: caHash,
@@ -105,6 +109,7 @@ export function formatToken(token: JoinToken): string {
     e: Math.floor(expiresMs / 1000),
     d: dials,
     w: worker,
+    c: clusterId,
   });
   return PREFIX + Buffer.from(json).toString('base64url');
 }
@@ -123,7 +128,7 @@ export function parseToken(text: string, nowMs: number): JoinToken {
   } catch {
     throw malformed('it is damaged or was not copied completely');
   }
-  const { a, h, i, s, e, d, w } = fields;
+  const { a, h, i, s, e, d, w, c } = fields;
   const addresses = Array.isArray(a) ? a.filter((address) => typeof address === 'string') : [];
   if (addresses.length === 0 || typeof h !== 'string' || typeof i !== 'string' || typeof s !== 'string')
     throw malformed('a part of it is missing');
@@ -136,6 +141,7 @@ export function parseToken(text: string, nowMs: number): JoinToken {
     expiresMs: e * 1000,
     ...(d === true ? { dials: true as const } : {}),
     ...(w === true ? { worker: true as const } : {}),
+    ...(typeof c === 'string' ? { clusterId: c } : {}),
   };
   if (nowMs > token.expiresMs) throw expired(token.expiresMs);
   return token;

@@ -11,11 +11,12 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import type { TlsMaterial, TlsRenewals } from '../../base/tls.js';
-import { ADMIN, type CertificatePem, type ClusterCa, type ServingRequest } from '../ca/authority.js';
+import { bundleOf } from '../../base/tls-renewals.js';
+import { ADMIN, type CertificatePem, type ServingRequest } from '../ca/authority.js';
 import { renewCertificate } from '../ca/founding.js';
-import type { NodeIdentity } from '../ca/identity-store.js';
 import { renewalDue } from '../ca/pem.js';
 import { adminKubeconfig } from './admin-kubeconfig.js';
+import type { Keyring } from './keyring.js';
 import { KUBELET_CLIENT_USER } from '../../api/node-kinds.js';
 
 export interface CertificateSettings {
@@ -31,12 +32,17 @@ export interface CertificateSettings {
 /** Milliseconds between looks, unless a life is so short that a tenth of it is less. */
 const LOOK_MS = 10 * 60_000;
 
+const withChain = ({ keyPem, certPem }: CertificatePem, chain: readonly string[] | undefined) => ({
+  key: keyPem,
+  cert: chain ? bundleOf([certPem, ...chain]) : certPem,
+});
+
 export class Certificates implements Service, TlsRenewals {
   readonly name = 'certificates';
   private readonly listeners = new Set<(tls: TlsMaterial) => void>();
-  private admin: { readonly certPem: string; readonly apiUrl: string } | undefined;
+  private admin: { readonly certPem: string; readonly apiUrl: string; readonly caPem: string } | undefined;
   /** Only in memory, and renewed together with the administrator's. */
-  private kubeletClient: CertificatePem | undefined;
+  private kubeletClient: Omit<TlsMaterial, 'ca'> | undefined;
   private looking: Promise<void> = Promise.resolve();
   private waiting = false;
   private cancels: Cancel[] = [];
@@ -50,25 +56,24 @@ export class Certificates implements Service, TlsRenewals {
       readonly log: Logger;
       readonly metrics?: Metrics;
     },
-    private readonly ca: ClusterCa,
-    private identity: NodeIdentity,
+    private readonly keyring: Keyring,
     private readonly settings: CertificateSettings,
   ) {
     this.failures = [
       'kubelet_certificate_manager_client_expiration_renew_errors',
       'kubelet_server_expiration_renew_errors',
     ].map((name) => deps.metrics?.counter(name, 'Renewals of the certificate that failed'));
+    keyring.onKeysChange(() => this.announce());
   }
 
   get tls(): TlsMaterial {
-    const { keyPem, certPem, caCertPem } = this.identity;
-    return { key: keyPem, cert: certPem, ca: caCertPem };
+    const { identity, trustedPem } = this.keyring;
+    return { ...withChain(identity, identity.caChain), ca: trustedPem };
   }
 
   /** For calls to upstream kubelets, which do not take a peer's own certificate for an API server's. */
   get kubeletClientTls(): TlsMaterial {
-    const { keyPem, certPem } = this.kubeletClient ?? this.identity;
-    return { key: keyPem, cert: certPem, ca: this.identity.caCertPem };
+    return { ...this.tls, ...this.kubeletClient };
   }
 
   onRenewal(listener: (tls: TlsMaterial) => void): () => void {
@@ -116,27 +121,35 @@ export class Certificates implements Service, TlsRenewals {
     try {
       const { dataDir, request, apiUrl, lifeMs } = this.settings;
       const { admin } = this;
-      if (admin && (admin.apiUrl !== apiUrl() || renewalDue(admin.certPem, clock.nowMs()))) await this.writeAdmin();
-      const renewed = await renewCertificate(this.deps, dataDir, this.identity, { ...request(), lifeMs });
-      if (renewed === this.identity) return;
-      this.identity = renewed;
+      const { keyring } = this;
+      const isOutdated = admin?.apiUrl !== apiUrl() || admin.caPem !== keyring.trustedPem;
+      if (admin && (isOutdated || renewalDue(admin.certPem, clock.nowMs()))) await this.writeAdmin();
+      const before = keyring.identity.certPem;
+      await keyring.update((identity) => renewCertificate(this.deps, dataDir, identity, { ...request(), lifeMs }));
+      if (keyring.identity.certPem === before) return;
       log.info("renewed this peer's certificate");
-      for (const listener of this.listeners) listener(this.tls);
+      this.announce();
     } catch (error) {
       for (const counter of this.failures) counter?.inc();
       log.error('a certificate could not be renewed; trying again', { error: errorText(error) });
     }
   }
 
+  private announce(): void {
+    for (const listener of this.listeners) listener(this.tls);
+  }
+
   /** Full rights, so 0600. */
   private async writeAdmin(): Promise<void> {
     const { dataDir, lifeMs } = this.settings;
     const apiUrl = this.settings.apiUrl();
-    const issued = await this.ca.issueClient({ ...ADMIN, lifeMs });
+    const { ca, trustedPem: caPem, identity } = this.keyring;
+    const issued = await ca.issueClient({ ...ADMIN, lifeMs });
     const path = join(dataDir, 'admin.kubeconfig');
-    await writeFile(`${path}.new`, adminKubeconfig(apiUrl, this.ca.certPem, issued), { mode: 0o600 });
+    await writeFile(`${path}.new`, adminKubeconfig(apiUrl, caPem, issued), { mode: 0o600 });
     await rename(`${path}.new`, path);
-    this.kubeletClient = await this.ca.issueClient({ commonName: KUBELET_CLIENT_USER, organizations: [], lifeMs });
-    this.admin = { certPem: issued.certPem, apiUrl };
+    const client = await ca.issueClient({ commonName: KUBELET_CLIENT_USER, organizations: [], lifeMs });
+    this.kubeletClient = withChain(client, identity.caChain);
+    this.admin = { certPem: issued.certPem, apiUrl, caPem };
   }
 }

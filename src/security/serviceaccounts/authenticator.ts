@@ -14,7 +14,7 @@ import { TokenRefusal, type TokenAnswer, type TokenAuthenticator } from '../auth
 import type { UserInfo } from '../authn/user.js';
 import { userOf } from './claims.js';
 import type { ObjectLookups } from './lookups.js';
-import { SIGNING_ALGORITHM, type ServiceAccountKeys } from './signing-keys.js';
+import { SIGNING_ALGORITHM, type ServiceAccountKeys, type SigningKey } from './signing-keys.js';
 import { LEGACY_ISSUER } from './token-issuer.js';
 import { boundProblem, readBound, readLegacy, secretProblem, type BoundClaims, type LegacyClaims } from './validity.js';
 
@@ -35,7 +35,7 @@ export interface ServiceAccountAuthenticatorOptions {
 interface Verified {
   readonly claims: BoundClaims | LegacyClaims;
   readonly audiences: readonly string[];
-  readonly keyNumber: number;
+  readonly key: SigningKey;
   readonly user: UserInfo;
   /** Wall clock. */
   readonly untilMs: number;
@@ -77,7 +77,7 @@ export class ServiceAccountAuthenticator implements TokenAuthenticator {
     const key = hashOf(token);
     const found = this.verified.get(key);
     if (found === undefined) return undefined;
-    if (found.untilMs > this.deps.clock.nowMs() && this.deps.keys.isAccepted(found.keyNumber)) return found;
+    if (found.untilMs > this.deps.clock.nowMs() && this.deps.keys.isAccepted(found.key)) return found;
     this.verified.delete(key);
     return undefined;
   }
@@ -88,15 +88,14 @@ export class ServiceAccountAuthenticator implements TokenAuthenticator {
     const { issuer, audiences } = this.options;
     const legacy = issuerOf(token) === LEGACY_ISSUER;
     if (!legacy && issuerOf(token) !== issuer) return undefined;
-    let keyNumber = 0;
+    let key: SigningKey | undefined;
     let payload: JWTPayload;
     try {
       ({ payload } = await jwtVerify(
         token,
         ({ kid }) => {
-          const key = keys.find(kid);
+          key = keys.find(kid);
           if (!key) throw new errors.JWKSNoMatchingKey();
-          keyNumber = key.number;
           return key.publicKey;
         },
         {
@@ -113,7 +112,7 @@ export class ServiceAccountAuthenticator implements TokenAuthenticator {
       throw new TokenRefusal(problem, { cause: error });
     }
     const claims = legacy ? readLegacy(payload) : readBound(payload);
-    if (!claims) throw new TokenRefusal('service account token claims could not be validated');
+    if (!claims || !key) throw new TokenRefusal('service account token claims could not be validated');
     const user =
       claims.kind === 'secret'
         ? userOf(claims.namespace, claims.account)
@@ -122,7 +121,7 @@ export class ServiceAccountAuthenticator implements TokenAuthenticator {
     const entry: Verified = {
       claims,
       audiences: claims.kind === 'secret' ? audiences : claims.audiences,
-      keyNumber,
+      key,
       user,
       untilMs,
       refusedUntilMs: 0,

@@ -1,5 +1,6 @@
 /** Everything about service account tokens that one peer needs, put together. */
 import type { Clock } from '../../base/clock.js';
+import type { SecretSource } from '../../base/derived-keys.js';
 import type { Random } from '../../base/random.js';
 import { ServiceAccountAuthenticator } from './authenticator.js';
 import type { ObjectLookups } from './lookups.js';
@@ -15,7 +16,7 @@ export interface ServiceAccountsDeps {
   readonly random: Random;
   readonly lookups: ObjectLookups;
   /** What the signing keys are derived from; the same on every peer. */
-  readonly clusterSecret: Uint8Array;
+  readonly clusterSecret: SecretSource;
 }
 
 export interface ServiceAccountsOptions {
@@ -37,6 +38,7 @@ export interface ServiceAccounts {
   readonly audiences: readonly string[];
   readonly requests: TokenRequests;
   readonly issuer: TokenIssuer;
+  readonly keys: Pick<ServiceAccountKeys, 'isCurrent' | 'currentIds' | 'isOutgoing'>;
   readonly authenticator: ServiceAccountAuthenticator;
   readonly documents: OpenIdDocuments;
 }
@@ -55,6 +57,7 @@ export function createServiceAccounts(
     lookups,
     audiences,
     issuer,
+    keys,
     requests: new TokenRequests(
       { ...deps, issuer },
       { issuer: issuerName, audiences, ...(maxTokenSeconds === undefined ? {} : { maxSeconds: maxTokenSeconds }) },

@@ -5,10 +5,12 @@
  * Keys are numbered. The ConfigMap `kube-system/skein-service-account-keys` may say which number signs and which is the
  * oldest that still verifies; without it the first key does both. The key behind the signing one verifies already, so a
  * peer that hears late of a rotation refuses nothing. Pairs are made when first needed; at most
- * {@link MAX_KEYS} are accepted at a time.
+ * {@link MAX_KEYS} are accepted at a time. While the cluster's secret is being replaced, the keys of both secrets verify.
  */
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
+import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
 import { derivedPrivateKey } from '../ca/derived-key.js';
+import { keyIdOf } from '../../base/key-id.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { ObjectLookups } from './lookups.js';
@@ -45,21 +47,29 @@ interface Range {
 
 const FIRST: Range = { oldest: 1, signing: 1 };
 
+/** The keys of one secret that were needed so far. */
+interface KeyFamily {
+  readonly secret: Uint8Array;
+  readonly made: Map<number, SigningKey>;
+}
+
 export class ServiceAccountKeys {
-  private readonly made = new Map<number, SigningKey>();
+  private readonly families: DerivedKeys<KeyFamily>;
   private seen: { readonly object: KubeObject | undefined; readonly range: Range } = {
     object: undefined,
     range: FIRST,
   };
 
   constructor(
-    private readonly clusterSecret: Uint8Array,
+    clusterSecret: SecretSource,
     private readonly lookups: Pick<ObjectLookups, 'get'>,
-  ) {}
+  ) {
+    this.families = new DerivedKeys(clusterSecret, (secret) => ({ secret, made: new Map() }));
+  }
 
   /** The key that signs now. */
   signing(): SigningKey {
-    return this.key(this.range().signing);
+    return keyOf(this.families.active, this.range().signing);
   }
 
   /** The key of that id; undefined when it does not verify (any more). */
@@ -68,9 +78,24 @@ export class ServiceAccountKeys {
   }
 
   /** Whether tokens of that key still count. Cheap. */
-  isAccepted(number: number): boolean {
-    const { oldest, signing } = this.range();
-    return number >= oldest && number <= signing + 1;
+  isAccepted(key: SigningKey): boolean {
+    return isWithin(this.range(), key.number) && this.families.trusted.some(({ made }) => made.get(key.number) === key);
+  }
+
+  /** Whether a token names a key of the active secret that verifies. Its signature is not checked. */
+  isCurrent(token: string): boolean {
+    return this.names(token, this.families.active);
+  }
+
+  /** The ids of those keys. */
+  currentIds(): string[] {
+    return this.accepted([this.families.active]).map(({ id }) => id);
+  }
+
+  /** Whether a token names a key of the secret that a rotation is about to retire. */
+  isOutgoing(token: string): boolean {
+    const { oldest, active } = this.families;
+    return oldest !== active && this.names(token, oldest);
   }
 
   jwks(): PublicJwk[] {
@@ -80,15 +105,16 @@ export class ServiceAccountKeys {
     });
   }
 
-  /** Changes when the set of keys does. */
-  get revision(): string {
-    const { oldest, signing } = this.range();
-    return `${oldest}-${signing}`;
+  private names(token: string, family: KeyFamily): boolean {
+    const kid = keyIdOf(token);
+    return this.accepted([family]).some(({ id }) => id === kid);
   }
 
-  private accepted(): SigningKey[] {
+  private accepted(families = this.families.trusted): SigningKey[] {
     const { oldest, signing } = this.range();
-    return Array.from({ length: signing + 2 - oldest }, (_, index) => this.key(oldest + index));
+    return families.flatMap((family) =>
+      Array.from({ length: signing + 2 - oldest }, (_, index) => keyOf(family, oldest + index)),
+    );
   }
 
   private range(): Range {
@@ -96,16 +122,19 @@ export class ServiceAccountKeys {
     const object = this.lookups.get('', 'configmaps', namespace, name);
     if (object !== this.seen.object) {
       this.seen = { object, range: rangeOf(object) };
-      for (const number of this.made.keys()) if (!this.isAccepted(number)) this.made.delete(number);
+      for (const { made } of this.families.trusted)
+        for (const number of made.keys()) if (!isWithin(this.seen.range, number)) made.delete(number);
     }
     return this.seen.range;
   }
+}
 
-  private key(number: number): SigningKey {
-    let key = this.made.get(number);
-    if (!key) this.made.set(number, (key = deriveKey(this.clusterSecret, number)));
-    return key;
-  }
+const isWithin = ({ oldest, signing }: Range, number: number) => number >= oldest && number <= signing + 1;
+
+function keyOf({ secret, made }: KeyFamily, number: number): SigningKey {
+  let key = made.get(number);
+  if (!key) made.set(number, (key = deriveKey(secret, number)));
+  return key;
 }
 
 /** What cannot be read counts as absent: tokens must never stop working for a typing error. */

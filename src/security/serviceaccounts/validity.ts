@@ -1,5 +1,6 @@
 /** Whether what a verified token speaks of is still there (upstream's `Validator`s). Pure but for the lookups. */
-import { timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
+import { PREVIOUS_TOKEN_ANNOTATION } from '../../api/key-rotation.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import type { ObjectClaim } from './claims.js';
@@ -107,7 +108,7 @@ export function boundProblem(claims: BoundClaims, lookups: ObjectLookups, nowMs:
   return node ? bound('nodes', '', 'node', node) : undefined;
 }
 
-/** The same for the token of a Secret: it counts while the Secret holds just this token. */
+/** The same for the token of a Secret: it counts while the Secret holds just this token, or a key rotation has just replaced it. */
 export function secretProblem(
   { namespace, account, secretName }: LegacyClaims,
   lookups: ObjectLookups,
@@ -118,6 +119,9 @@ export function secretProblem(
   if (!secret || isGone(secret as KubeObject, nowMs)) return INVALIDATED;
   const held = Buffer.from(secret.data?.['token'] ?? '', 'base64');
   const given = Buffer.from(token);
-  if (held.length !== given.length || !timingSafeEqual(held, given)) return INVALIDATED;
+  const isHeld = held.length === given.length && timingSafeEqual(held, given);
+  // Its users need time to read the new one. It ends with the key that signed it.
+  const wasHeld = held.length > 0 && secret.metadata.annotations?.[PREVIOUS_TOKEN_ANNOTATION] === hash('sha256', token);
+  if (!isHeld && !wasHeld) return INVALIDATED;
   return accountProblem(namespace, account, lookups, nowMs);
 }

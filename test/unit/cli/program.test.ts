@@ -32,8 +32,13 @@ Commands:
   login           Sign in with an OIDC identity provider
   token           Create, list and revoke join tokens
   peer            List, remove, promote and demote peers
+  rotate          Replace the cluster's keys
+  link            Link this cluster to other clusters
   kubeconfig      Print the kubeconfig of the administrator
   status          Show peers, roles and the state of the cluster
+  protect         Keep a namespace ready to run in a linked cluster
+  unprotect       End the protection of a namespace
+  move            Move a protected namespace to the other cluster
   image           Make container images available to every node
   apply           Create or update objects from manifests
   get             Show objects
@@ -98,7 +103,7 @@ Options:
 
   it('completes commands, their parts, options and choices', async () => {
     const after = async (...words: string[]) => (await skein(['__complete', ...words])).out.trim().split('\n');
-    assert.deepEqual(await after('un'), ['uninstall']);
+    assert.deepEqual(await after('un'), ['uninstall', 'unprotect']);
     assert.deepEqual(await after('token', ''), ['create', 'list', 'revoke']);
     assert.deepEqual(await after('get', 'pods', '--name'), ['--namespace']);
     assert.deepEqual(await after('store', 'dump', '-o', ''), ['json', 'yaml']);

@@ -11,6 +11,7 @@ import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
+import { followRenewals } from '../../../base/tls-renewals.js';
 import { LocalFanOut, sendWithin, type FanOut } from './fan-out.js';
 import { FlushSchedule } from './flush-schedule.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
@@ -163,7 +164,7 @@ export class Listener implements Front {
     });
     server.on('tlsClientError', (_error: Error, socket: TLSSocket) => socket.destroy());
     server.on('session', (session: ServerHttp2Session) => this.follow(session));
-    this.stopRenewals = this.options.renewals?.onRenewal((next) => server.setSecureContext(next)) ?? this.stopRenewals;
+    this.stopRenewals = followRenewals(server, tls.ca, this.options.renewals);
     return server;
   }
 

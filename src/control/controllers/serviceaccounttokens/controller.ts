@@ -3,7 +3,9 @@
  * names, the cluster's certificate and their namespace, and deletes them when the account is gone (upstream's
  * `serviceaccount-token` controller). An account's `secrets` forget a Secret that was deleted.
  */
+import { hash } from 'node:crypto';
 import { isConflict, isNotFound } from '../../../api/errors.js';
+import { PREVIOUS_TOKEN_ANNOTATION } from '../../../api/key-rotation.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { SECRETS, SERVICEACCOUNTS } from '../../../api/resource.js';
 import type { Secret, ServiceAccount } from '../../../api/types/core-v1.js';
@@ -15,6 +17,8 @@ export interface ServiceAccountTokensOptions {
   readonly caPem: string;
   /** A signed token that names the account and the Secret that will hold it. */
   signSecretToken(account: KubeObject, secretName: string): Promise<string>;
+  /** Whether a token's key is about to be retired: such a token is replaced. */
+  readonly isOutgoingToken?: (token: string) => boolean;
 }
 
 const TYPE = 'kubernetes.io/service-account-token';
@@ -103,16 +107,22 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
     const { namespace = '', name = '', annotations = {} } = secret.metadata;
     const { uid = '' } = account.metadata;
     const data = secret.data ?? {};
+    const held = Buffer.from(String(data['token'] ?? ''), 'base64').toString();
+    const isOutgoing = options.isOutgoingToken?.(held) === true;
     const wanted = {
       'ca.crt': base64(options.caPem),
       namespace: base64(namespace),
-      token: data['token'] || base64(await options.signSecretToken(account, name)),
+      token: (!isOutgoing && data['token']) || base64(await options.signSecretToken(account, name)),
     };
     const same = Object.entries(wanted).every(([key, value]) => data[key] === value);
     if (same && annotations[UID_ANNOTATION] === uid) return;
+    const written: Record<string, string> = { ...annotations, [UID_ANNOTATION]: uid };
+    // Clearing the token revokes the one before it too.
+    if (held === '') delete written[PREVIOUS_TOKEN_ANNOTATION];
+    if (isOutgoing) written[PREVIOUS_TOKEN_ANNOTATION] = hash('sha256', held);
     await client.update<Secret & KubeObject>(SECRETS, {
       ...secret,
-      metadata: { ...secret.metadata, annotations: { ...annotations, [UID_ANNOTATION]: uid } },
+      metadata: { ...secret.metadata, annotations: written },
       data: { ...data, ...wanted },
     });
   }

@@ -11,6 +11,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { parseRequestTarget } from '../../../base/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
+import { followRenewals } from '../../../base/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
@@ -109,7 +110,7 @@ export class KubeletServer implements Service {
       { requestCert: true, rejectUnauthorized: false, maxHeaderSize: MAX_HEADER_BYTES, ...TIMEOUTS, ...tls },
       this.listener(true),
     );
-    this.stopRenewals = this.options.renewals?.onRenewal((next) => secure.setSecureContext(next)) ?? this.stopRenewals;
+    this.stopRenewals = followRenewals(secure, String(tls.ca ?? ''), this.options.renewals);
     secure.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       socket.on('error', () => socket.destroy());
       this.upgrade(request, socket, head).catch(() => socket.destroy());

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { Certificates } from '../../../../src/security/identity/certificates.js';
+import { Keyring } from '../../../../src/security/identity/keyring.js';
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { KubeletServer } from '../../../../src/node/kubelet/server/kubelet-server.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
@@ -47,7 +48,7 @@ describe('the certificate of a peer', () => {
     const identity = await foundCluster(deps, keys, { ...network, ...life });
     await saveIdentity(dir, identity);
     const ca = await ClusterCa.load(deps, identity.caCertPem, identity.caKeyPem);
-    certificates = new Certificates(deps, ca, identity, {
+    certificates = new Certificates(deps, new Keyring(deps, identity, ca), {
       dataDir: dir,
       apiUrl: () => `https://${addresses.at(-1)}:6443`,
       request: () => ({ addresses, serviceIp: '10.96.0.1' }),
