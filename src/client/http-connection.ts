@@ -8,8 +8,10 @@ import { request as httpRequest, Agent as HttpAgent, type IncomingMessage, type 
 import { request as httpsRequest, Agent as HttpsAgent } from 'node:https';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import type { SecureContext } from 'node:tls';
 import { parseJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
+import { deferred, type Deferred } from '../base/deferred.js';
 import { ApiError, timeout, type Status, type StatusReason } from '../api/errors.js';
 
 export interface HttpConnectionOptions {
@@ -20,6 +22,8 @@ export interface HttpConnectionOptions {
   /** PEM of the client certificate, with {@link key}. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
+  /** Instead of those three, which are parsed anew for each connection. */
+  readonly secureContext?: SecureContext;
   /** Bearer token. */
   readonly token?: string | undefined;
   /** The name the server's certificate must carry, when it is not the URL's host. */
@@ -34,6 +38,8 @@ export interface HttpConnectionOptions {
   readonly maxResponseBytes?: number;
   /** Connections at once; 64 unless told. Watches take one each. */
   readonly maxSockets?: number;
+  /** Requests at once, not counting streams; any number unless told. Others wait, and their deadline begins with their turn. */
+  readonly maxRequests?: number;
   readonly userAgent?: string;
   /** Gets the text of every `Warning:` header. */
   readonly onWarning?: (text: string) => void;
@@ -108,6 +114,10 @@ export class HttpConnection {
   private readonly limits: typeof DEFAULTS;
   /** Failures of connections that had been idle. */
   private readonly stale = new WeakSet<UnreachableError>();
+  private closings = 0;
+  private running = 0;
+  /** Not in the agent's own queue, whose requests would connect anew after {@link close}. */
+  private readonly waiting: Deferred<void>[] = [];
 
   /** Throws a `TypeError` for a server that is no http(s) URL. Opens nothing. */
   constructor(
@@ -137,11 +147,23 @@ export class HttpConnection {
   /** Sends and reads the whole answer. Throws `ApiError` for every status of 400 and more. */
   async request(call: HttpCall): Promise<HttpAnswer> {
     const ms = call.timeoutMs ?? this.limits.requestTimeoutMs;
-    return this.within(ms, call.signal, async (signal) => {
-      const response = await this.send(call, signal);
-      const body = await this.read(response, this.limits.maxResponseBytes, signal);
-      return { status: response.statusCode ?? 0, contentType: response.headers['content-type'] ?? '', body };
-    });
+    if (this.running < (this.options.maxRequests ?? Infinity)) this.running++;
+    else {
+      const turn = deferred();
+      this.waiting.push(turn);
+      await turn.promise;
+    }
+    try {
+      return await this.within(ms, call.signal, async (signal) => {
+        const response = await this.send(call, signal);
+        const body = await this.read(response, this.limits.maxResponseBytes, signal);
+        return { status: response.statusCode ?? 0, contentType: response.headers['content-type'] ?? '', body };
+      });
+    } finally {
+      const next = this.waiting.shift();
+      if (next) next.resolve();
+      else this.running--;
+    }
   }
 
   /** {@link request}, with the answer taken as JSON. */
@@ -178,6 +200,10 @@ export class HttpConnection {
 
   /** Closes idle connections and breaks those in use. */
   close(): void {
+    this.closings++;
+    for (const turn of this.waiting.splice(0)) {
+      turn.reject(new UnreachableError(this.host, '', `${this.host}: the connection was closed`, undefined));
+    }
     this.agent.destroy();
   }
 
@@ -237,12 +263,13 @@ export class HttpConnection {
   }
 
   private async exchange(call: HttpCall, signal: AbortSignal): Promise<IncomingMessage> {
+    const { closings } = this;
     try {
       return await this.attempt(call, signal);
     } catch (error) {
       // The server closed an idle connection just as it was taken up again. A read that did not happen happens now.
       const isRead = (call.method ?? 'GET') === 'GET' && call.body === undefined;
-      if (!isRead || !isUnreachable(error) || !this.stale.delete(error)) throw error;
+      if (!isRead || closings !== this.closings || !isUnreachable(error) || !this.stale.delete(error)) throw error;
       return this.attempt(call, signal);
     }
   }
@@ -321,11 +348,12 @@ export class HttpConnection {
 }
 
 function tlsOptions(options: HttpConnectionOptions) {
-  const { ca, cert, key, serverName, insecureSkipTlsVerify } = options;
+  const { ca, cert, key, secureContext, serverName, insecureSkipTlsVerify } = options;
   return {
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert }),
     ...(key === undefined ? {} : { key }),
+    ...(secureContext === undefined ? {} : { secureContext }),
     ...(serverName === undefined ? {} : { servername: serverName }),
     ...(insecureSkipTlsVerify ? { rejectUnauthorized: false } : {}),
     minVersion: 'TLSv1.2' as const,

@@ -167,8 +167,10 @@ export class MachineWatch implements Service {
     );
     if (this.machines.get(name) !== machine) return;
     machine.hasAnswered ||= answered;
+    // Concluding looks at all machines, and a thousand may be silent at once.
+    const isNews = machine.answered !== answered || (!answered && machine.darkSinceMs === undefined);
     machine.answered = answered;
-    this.conclude();
+    if (isNews) this.conclude();
     const darkMs = clock.monotonicMs() - (machine.darkSinceMs ?? clock.monotonicMs());
     const waitMs = answered ? againMs : Math.min(Math.max(retryMs, darkMs / 4), maxRetryMs);
     machine.cancel = clock.timer(waitMs, () => void this.tryAt(name, machine));

@@ -6,6 +6,7 @@
  * thousand workers would keep busy peers busy.
  */
 import { PassThrough } from 'node:stream';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import { ApiError, serviceUnavailable } from '../api/errors.js';
 import { API_HOST_NAME } from '../api/node-kinds.js';
 import { BEAT_MS, WORKER_FEED_PATH, type Envelope, type FeedHello, type FeedMessage } from '../api/workers/protocol.js';
@@ -33,9 +34,16 @@ export interface PeerLinkDeps {
   readonly onRemoved: () => void;
 }
 
+/**
+ * Connections to the peer, by what they carry. They are few, since each costs the peer a handshake and memory, times its workers. Leases
+ * have their own: a renewal must not wait behind the status of a hundred pods, or a download.
+ */
+const CONNECTIONS = { requests: 3, leases: 2, streams: 16 } as const;
+export type Lane = keyof typeof CONNECTIONS;
+
 interface Feed {
   readonly server: string;
-  readonly client: HttpClient;
+  readonly clients: Readonly<Record<Lane, HttpClient>>;
   readonly upload: PassThrough;
   /** What it told the peer that it has. */
   readonly hello: string;
@@ -71,6 +79,7 @@ export class PeerLink implements Service {
   private lastServer: string | undefined;
   /** The last feed was closed for new certificates, not for a fault of its peer. */
   private wasRenewed = false;
+  private context: SecureContext | undefined;
   private problem: string | undefined;
   private cancelLook: Cancel | undefined;
   private cancelBeat: Cancel | undefined;
@@ -83,9 +92,9 @@ export class PeerLink implements Service {
   }
 
   /** Throws a 503 while there is no peer. */
-  get client(): HttpClient {
+  client(lane: Lane): HttpClient {
     if (!this.current) throw serviceUnavailable(`no peer is reachable${this.problem ? ` (${this.problem})` : ''}`);
-    return this.current.client;
+    return this.current.clients[lane];
   }
 
   start(): Promise<void> {
@@ -110,6 +119,7 @@ export class PeerLink implements Service {
   /** Connects again, with the present certificates. */
   renew(): void {
     this.wasRenewed = true;
+    this.context = undefined;
     for (const feed of [...this.attempts, this.current]) if (feed) this.close(feed);
     this.lookIn(0);
   }
@@ -179,13 +189,23 @@ export class PeerLink implements Service {
     let feed: Feed | undefined;
     try {
       // Only a peer's certificate has that name.
-      const options = { ...tls(), server: `https://${server}`, serverName: API_HOST_NAME };
-      const client = new HttpClient({ clock }, { ...options, userAgent: 'skein-worker' });
+      const options = { server: `https://${server}`, serverName: API_HOST_NAME, userAgent: 'skein-worker' };
+      const secureContext = (this.context ??= createSecureContext(tls()));
+      const lane = (name: Lane) =>
+        new HttpClient(
+          { clock },
+          { ...options, secureContext, maxSockets: CONNECTIONS[name], maxRequests: CONNECTIONS[name] },
+        );
+      const clients = { requests: lane('requests'), leases: lane('leases'), streams: lane('streams') };
       const hello = JSON.stringify(this.deps.hello());
-      feed = { server, client, upload: new PassThrough(), hello, heardMs: clock.monotonicMs() };
+      feed = { server, clients, upload: new PassThrough(), hello, heardMs: clock.monotonicMs() };
       this.attempts.add(feed);
       feed.upload.write(`${hello}\n`);
-      const response = await client.connection.stream({ method: 'POST', path: WORKER_FEED_PATH, body: feed.upload });
+      const response = await clients.streams.connection.stream({
+        method: 'POST',
+        path: WORKER_FEED_PATH,
+        body: feed.upload,
+      });
       for await (const message of jsonLines(response, MAX_LINE_BYTES)) {
         if (feed !== this.current && !this.adopt(feed)) break;
         feed.heardMs = clock.monotonicMs();
@@ -223,7 +243,7 @@ export class PeerLink implements Service {
   private close(feed: Feed): void {
     this.attempts.delete(feed);
     feed.upload.destroy();
-    feed.client.close();
+    for (const client of Object.values(feed.clients)) client.close();
     if (feed !== this.current) return;
     this.current = undefined;
     this.deps.onSwitch?.();

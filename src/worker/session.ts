@@ -1,5 +1,5 @@
 /** A worker's membership of its cluster, put together: the link to a peer, the mirror that it fills, and the client over both. */
-import { NODES } from '../api/resource.js';
+import { LEASES, NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { CA_ANNOTATION, MESH_ANNOTATION } from '../api/workers/nodes.js';
 import type { Envelope, FeedInfo, FeedMessage } from '../api/workers/protocol.js';
@@ -47,7 +47,10 @@ export class WorkerSession {
   ) {
     const { nodeName } = identity;
     const mirror = new Mirror(nodeName);
-    const credentials = new WorkerCredentials({ ...deps, connection: () => link.client.connection }, identity);
+    const credentials = new WorkerCredentials(
+      { ...deps, connection: () => link.client('requests').connection },
+      identity,
+    );
     const link: PeerLink = new PeerLink({
       ...deps,
       tls: () => credentials.clientTls,
@@ -56,7 +59,11 @@ export class WorkerSession {
       onMessage: (message) => this.receive(message),
       onSwitch: () => deps.onPeers?.(),
     });
-    const client = new WorkerClient({ ...deps, mirror, remote: () => link.client });
+    const client = new WorkerClient({
+      ...deps,
+      mirror,
+      remote: ({ resource }) => link.client(resource === LEASES.resource ? 'leases' : 'requests'),
+    });
     let issuer = issuerHashOf(identity);
     const annotations = () => ({
       [MESH_ANNOTATION]: JSON.stringify({ tunnel: this.tunnel, observed: this.observed }),

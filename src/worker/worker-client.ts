@@ -32,7 +32,7 @@ export interface WorkerClientDeps {
   /** Complete before the first call. */
   readonly mirror: Mirror;
   /** Throws while no peer is connected. */
-  readonly remote: () => Client;
+  readonly remote: (resource: ResourceRef) => Client;
   readonly tokens?: Pick<SavedTokens, 'request'>;
 }
 
@@ -66,7 +66,7 @@ export class WorkerClient implements Client {
       return object as T;
     }
     try {
-      return await this.deps.remote().get<T>(resource, namespace, name);
+      return await this.deps.remote(resource).get<T>(resource, namespace, name);
     } catch (error) {
       // A pod or volume that is gone is refused like one of another node.
       throw (resource === PERSISTENTVOLUMES || resource === PODS) && isForbidden(error)
@@ -76,7 +76,7 @@ export class WorkerClient implements Client {
   }
 
   async list<T extends KubeObject>(resource: ResourceRef, options: ListOptions = {}): Promise<ObjectList<T>> {
-    if (options.resourceVersion !== '0') return this.deps.remote().list<T>(resource, options);
+    if (options.resourceVersion !== '0') return this.deps.remote(resource).list<T>(resource, options);
     const { objects, version } = this.deps.mirror.list(groupResourceOf(resource));
     return { items: [...objects].filter(selectionOf(resource, options)) as T[], resourceVersion: `mirror-${version}` };
   }
@@ -112,14 +112,15 @@ export class WorkerClient implements Client {
   }
 
   async create<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
-    if (resource !== ENDPOINTSLICES) return this.deps.remote().create(resource, typed(resource, object), options);
+    if (resource !== ENDPOINTSLICES)
+      return this.deps.remote(resource).create(resource, typed(resource, object), options);
     // The slice of this node's DNS server. Other nodes fall back on such slices, and must not ask a worker.
     this.deps.mirror.putLocal(groupResourceOf(resource), object);
     return object;
   }
 
   async update<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
-    return this.deps.remote().update(resource, typed(resource, object), options);
+    return this.deps.remote(resource).update(resource, typed(resource, object), options);
   }
 
   updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {
@@ -134,11 +135,11 @@ export class WorkerClient implements Client {
     patch: unknown,
     options?: WriteOptions,
   ): Promise<T> {
-    return this.deps.remote().patch<T>(resource, namespace, name, type, patch, options);
+    return this.deps.remote(resource).patch<T>(resource, namespace, name, type, patch, options);
   }
 
   async delete(resource: ResourceRef, namespace: string, name: string, options?: DeleteOptions): Promise<void> {
-    return this.deps.remote().delete(resource, namespace, name, options);
+    return this.deps.remote(resource).delete(resource, namespace, name, options);
   }
 
   createSubresource(
@@ -149,7 +150,7 @@ export class WorkerClient implements Client {
     body: unknown,
   ): Promise<unknown> {
     const { remote, tokens } = this.deps;
-    const ask = async () => remote().createSubresource(resource, namespace, name, subresource, body);
+    const ask = async () => remote(resource).createSubresource(resource, namespace, name, subresource, body);
     return subresource === 'token' && tokens ? tokens.request(body, ask) : ask();
   }
 }

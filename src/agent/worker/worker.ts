@@ -15,6 +15,7 @@ import { badRequest } from '../../api/errors.js';
 import { NODES, PODS } from '../../api/resource.js';
 import { servesIngresses } from '../../api/workers/nodes.js';
 import { workerIdOfKey } from '../../api/workers/protocol.js';
+import { waitAtMost } from '../../base/at-most.js';
 import { systemClock } from '../../base/clock.js';
 import { deferred } from '../../base/deferred.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
@@ -102,7 +103,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   const deps = { ...base, client, tokenKeys: session.tokenKeys };
   const listenHost = listenHostOf(config, address);
   const network = createWorkerNetwork({ config, listenHost, address, session, links, onPeers });
-  const registry = createWorkerImages(deps, config, () => link.client.connection);
+  const registry = createWorkerImages(deps, config, () => link.client('streams').connection);
   const ipv6 = new ClusterIpv6Setting(deps, { prefix: undefined, clusterId });
   const admin = createWorkerAdmin({
     upgrades: new Upgrades({ serverOf: (name) => network.sites.servers.kubelet(name) }),
@@ -161,9 +162,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
       ending = await Promise.race([ended.promise, ...told]);
     }
   } finally {
-    const late = deferred();
-    const cancel = clock.timer(ANSWER_MS, () => late.resolve());
-    await Promise.race([admin.answered(), late.promise]).finally(cancel);
+    await waitAtMost(clock, ANSWER_MS, admin.answered());
     for (const service of running.toReversed()) await service.stop();
     log.info('stopped');
   }

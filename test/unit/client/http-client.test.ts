@@ -12,6 +12,7 @@ import type { WatchEvent } from '../../../src/client/client.js';
 import { HttpClient, pathOf, type HttpClientOptions } from '../../../src/client/http-client.js';
 import { isUnreachable } from '../../../src/client/http-connection.js';
 import { ADMIN, ClusterCa, type CertificatePem } from '../../../src/security/ca/authority.js';
+import { eventually } from '../../e2e/harness/wait.js';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => unknown;
 
@@ -57,6 +58,20 @@ describe('HttpClient over HTTPS', () => {
   const answer = (response: ServerResponse, body: unknown, status = 200) =>
     response.writeHead(status, { 'Content-Type': 'application/json' }).end(JSON.stringify(body));
   const bodyOf = async (request: IncomingMessage) => Buffer.concat(await request.toArray()).toString();
+
+  it('keeps requests beyond its limit waiting, and fails them when it is closed', async () => {
+    const arrived: ServerResponse[] = [];
+    handler = (_request, response) => arrived.push(response);
+    const client = connect({ maxRequests: 1 });
+    const results = Promise.allSettled(['a', 'b', 'c'].map((name) => client.get(NODES, '', name)));
+    const nth = async (count: number) =>
+      (await eventually('a request', 5_000, () => Promise.resolve(arrived[count - 1]))).value;
+    answer(await nth(1), { metadata: { name: 'a' } });
+    await nth(2);
+    client.close();
+    const outcomes = (await results).map((one) => one.status === 'rejected' && isUnreachable(one.reason));
+    assert.deepEqual([outcomes, arrived.length], [[false, true, true], 2]);
+  });
 
   it('shows its certificate and trusts only the given authority', async () => {
     let name: string | undefined;
