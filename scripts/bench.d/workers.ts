@@ -25,7 +25,8 @@ const PEER_FLAGS = ['--runtime', 'fake', '--proxy-mode', 'none'];
 const LIMIT_MS = 40 * 60_000;
 /** For the last Events and endpoints to be written. */
 const SETTLE_MS = 10_000;
-const DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments';
+/** Kubernetes' own scalability tests keep to 3,000. */
+const PODS_PER_NAMESPACE = 3_000;
 
 function startHollowWorkers(context: Context, { lab }: Cluster, hollow: string, token: string): void {
   for (let first = 0; first < WORKERS; first += WORKERS_PER_PROCESS) {
@@ -45,15 +46,17 @@ function startHollowWorkers(context: Context, { lab }: Cluster, hollow: string, 
 async function deploy(api: Api): Promise<void> {
   for (let done = 0; done < PODS; done += PODS_PER_DEPLOYMENT) {
     const [name, replicas] = [`app-${done}`, Math.min(PODS_PER_DEPLOYMENT, PODS - done)];
+    const namespace = `load-${Math.floor(done / PODS_PER_NAMESPACE)}`;
+    if (done % PODS_PER_NAMESPACE === 0) await api.call('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
     const labels = { app: name };
     const containers = [{ name: 'app', image: 'app:1', command: ['sleep', '86400'] }];
     const template = { metadata: { labels }, spec: { nodeSelector: { hollow: 'true' }, containers } };
-    await api.call('POST', DEPLOYMENTS, {
+    await api.call('POST', `/apis/apps/v1/namespaces/${namespace}/deployments`, {
       metadata: { name },
       spec: { replicas, selector: { matchLabels: labels }, template },
     });
     const spec = { selector: labels, ports: [{ port: 80 }] };
-    await api.call('POST', '/api/v1/namespaces/default/services', { metadata: { name }, spec });
+    await api.call('POST', `/api/v1/namespaces/${namespace}/services`, { metadata: { name }, spec });
   }
 }
 
@@ -118,7 +121,7 @@ async function run(context: Context): Promise<Figure[]> {
   const cpuJoined = await cpuMsOf(pids);
   const [running] = await Promise.all([
     seconds(`${PODS} pods start`, async () => {
-      const deployments = await api.list(DEPLOYMENTS);
+      const deployments = await api.list('/apis/apps/v1/deployments');
       return deployments.reduce((sum: number, { status }) => sum + (status.readyReplicas ?? 0), 0) === PODS;
     }),
     deploy(api),
