@@ -47,7 +47,8 @@ async function deploy(api: Api): Promise<void> {
   for (let done = 0; done < PODS; done += PODS_PER_DEPLOYMENT) {
     const [name, replicas] = [`app-${done}`, Math.min(PODS_PER_DEPLOYMENT, PODS - done)];
     const namespace = `load-${Math.floor(done / PODS_PER_NAMESPACE)}`;
-    if (done % PODS_PER_NAMESPACE === 0) await api.call('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
+    if (done % PODS_PER_NAMESPACE === 0)
+      await api.call('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
     const labels = { app: name };
     const containers = [{ name: 'app', image: 'app:1', command: ['sleep', '86400'] }];
     const template = { metadata: { labels }, spec: { nodeSelector: { hollow: 'true' }, containers } };

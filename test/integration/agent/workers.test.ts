@@ -35,11 +35,10 @@ describe('a cluster with a worker', function () {
   async function runPod(name: string, through = api): Promise<void> {
     const containers = [{ name: 'c', image: 'app', command: ['sh', '-c', 'echo hello; sleep 3600'] }];
     const volumes = [{ name: 'secret', secret: { secretName: 'mine' } }];
-    await until('the pod is created', () =>
-      through.call('POST', `${DEFAULT}/pods`, {
-        metadata: { name },
-        spec: { nodeName: worker.name, containers, volumes },
-      }),
+    const pod = { metadata: { name }, spec: { nodeName: worker.name, containers, volumes } };
+    // An attempt whose answer was lost may have created it.
+    await until('the pod is created', async () =>
+      [201, 409].includes((await through.send('POST', `${DEFAULT}/pods`, pod)).status),
     );
     await until(`${name} runs`, async () => (await through.get(`${DEFAULT}/pods/${name}`)).status.phase === 'Running');
   }
