@@ -15,6 +15,7 @@ import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
 import { systemRandom } from '../base/random.js';
 import { KindRegistry } from '../api/schema/registry.js';
+import type { Node } from '../api/types/core-v1.js';
 import { createLogger } from '../observability/log.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { OtlpTracer } from '../observability/tracing.js';
@@ -288,6 +289,8 @@ async function assemble(
     tls: () => certificates.tls,
     request: nodeRequest(sites),
     registry: images.own,
+    hosts: addresses,
+    ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,
   });
   const server = api.createServer(
     {

@@ -1,4 +1,5 @@
 /** Wires the parts of federation. Loaded only when it is in use. */
+import type { Node } from '../api/types/core-v1.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { keepInventory } from '../federation/links/inventory.js';
@@ -8,6 +9,9 @@ import { SecretStore } from '../federation/links/secret-store.js';
 import type { FederationPart } from '../federation/part.js';
 import { dataServers, protectedData, type DataAccess } from '../federation/protected-data.js';
 import { protectionPart } from '../federation/protection/part.js';
+import { servicesPart, type ServicesSettings } from '../federation/services/part.js';
+import { podNetworkAddress } from '../node/network/paths/status.js';
+import type { EndpointHosts } from '../node/proxy/host-endpoints.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
 import type { AgentConfig } from './config.js';
 import type { NodeDeps } from './kubelet.js';
@@ -16,6 +20,8 @@ export interface FederationSettings
   extends DataAccess, Pick<LinkManagerDeps, 'clusterId' | 'nodeName' | 'tls' | 'addresses'> {
   readonly config: AgentConfig;
   readonly mesh: PeerMesh;
+  readonly hosts: EndpointHosts;
+  readonly ownNode: () => Node | undefined;
 }
 
 export interface FederationParts {
@@ -33,6 +39,7 @@ export function federationParts(deps: NodeDeps, settings: FederationSettings): F
     { whileElected: (term) => keepInventory(term, links) },
     { onEveryPeer: (environment) => dataServers(environment, settings) },
     protectionPart({ data: (term) => protectedData(term, settings) }),
+    servicesPart(servicesSettings(settings)),
   ];
   const servicesOf = (when: 'onEveryPeer' | 'whileElected', base: NodeDeps) =>
     parts.flatMap((part) => part[when]?.({ ...base, links, nodeName: settings.nodeName }) ?? []);
@@ -41,5 +48,19 @@ export function federationParts(deps: NodeDeps, settings: FederationSettings): F
     service: new ServiceGroup('federation', [store, links, ...servicesOf('onEveryPeer', deps)], deps.log),
     whileElected: (term) => new ServiceGroup('federation', servicesOf('whileElected', term), deps.log),
     warnings: () => parts.flatMap((part) => part.warnings?.() ?? []),
+  };
+}
+
+function servicesSettings({ mesh, hosts, ownNode }: FederationSettings): ServicesSettings {
+  return {
+    hosts,
+    address() {
+      const node = ownNode();
+      return node && podNetworkAddress(node);
+    },
+    peers: {
+      names: () => mesh.peers().flatMap(({ name, liveness }) => (liveness === 'dead' ? [] : [name])),
+      onChange: (listener) => mesh.onChange(listener),
+    },
   };
 }

@@ -20,6 +20,8 @@ export interface Federation {
   warnings(): readonly string[];
 }
 
+const unavailable = () => serviceUnavailable('this peer is starting, stopping or in safe mode');
+
 export function createFederation(deps: NodeDeps, settings: Omit<FederationSettings, 'addresses'>): Federation {
   const records = new Informer(deps, SECRETS, { namespace: LINK_NAMESPACE, labelSelector: LINK_LABEL });
   const terms = new Set<(parts: FederationParts) => void>();
@@ -31,7 +33,7 @@ export function createFederation(deps: NodeDeps, settings: Omit<FederationSettin
   const stopped = deferred<undefined>();
 
   function load(): Promise<FederationParts> {
-    if (!isRunning) return Promise.reject(serviceUnavailable('this peer is starting, stopping or in safe mode'));
+    if (!isRunning) return Promise.reject(unavailable());
     return (loading ??= import('./federation-parts.js').then(async ({ federationParts }) => {
       const parts = federationParts(deps, { ...settings, addresses });
       // Its start waits for the store, which may never answer while the agent stops.
@@ -84,7 +86,10 @@ export function createFederation(deps: NodeDeps, settings: Omit<FederationSettin
     routes(given) {
       addresses = given;
       return {
-        list: async () => (await loading)?.links.list().map((link) => link.summary()) ?? [],
+        async list() {
+          if (!isRunning || !records.hasSynced) throw unavailable();
+          return (await loading)?.links.list().map((link) => link.summary()) ?? [];
+        },
         administration: async () => (await load()).links.administration,
         upgrade(path, socket) {
           if (path !== LINK_UPGRADE_PATH || !loaded) return false;

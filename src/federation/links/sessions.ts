@@ -141,7 +141,7 @@ export class Sessions {
   }
 }
 
-/** Loopback, link-local and the like lead to this machine or its provider. The other cluster cannot send this one there. */
+/** Loopback, link-local and the like lead to this machine or its provider. Such addresses of the other cluster are not dialled. */
 function rangeOf(address: string): string | undefined {
   const ip = parseAddress(parseHostPort(address)?.host);
   return ip && specialRangeOf(ip);

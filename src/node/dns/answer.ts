@@ -5,6 +5,7 @@
  * SOA, so that resolvers may remember them (RFC 2308).
  */
 import type { Answer } from 'dns-packet';
+import { CLUSTERSET_DOMAIN } from '../../api/multicluster.js';
 import { RCODE, type Question, type Reply } from './message.js';
 import type { EndpointRecord, NamedPort, ServiceRecord, ZoneIndex } from './zone-index.js';
 
@@ -39,12 +40,30 @@ export function answer(question: Question, zone: ZoneIndex, options: ZoneOptions
   const { clusterDomain } = options;
   const reverse = addressOfReverse(name);
   if (reverse !== undefined) return answerReverse(question, reverse, zone, options);
-  if (name !== clusterDomain && !name.endsWith(`.${clusterDomain}`)) return undefined;
+  if (name !== clusterDomain && !name.endsWith(`.${clusterDomain}`)) return answerClusterSet(question, zone, options);
   const labels = name === clusterDomain ? [] : name.slice(0, -clusterDomain.length - 1).split('.');
   if (labels.length === 0) return answerApex(question, options);
   const found = find(labels, zone, options);
   if (!found) return negative(RCODE.NXDOMAIN, options);
   return positive(question, found, options);
+}
+
+/** The zone of imported Services (KEP-1645). While there are none it is left to the resolvers, one of which may serve it. */
+function answerClusterSet(question: Question, zone: ZoneIndex, own: ZoneOptions): ZoneAnswer | undefined {
+  const name = question.name.toLowerCase();
+  if (!zone.hasImports() || !name.endsWith(`.${CLUSTERSET_DOMAIN}`)) return undefined;
+  const options = { ...own, clusterDomain: CLUSTERSET_DOMAIN };
+  const found = findImported(name.slice(0, -CLUSTERSET_DOMAIN.length - 1).split('.'), zone, options);
+  return found ? positive(question, found, options) : negative(RCODE.NXDOMAIN, options);
+}
+
+function findImported(labels: readonly string[], zone: ZoneIndex, options: ZoneOptions): Found | undefined {
+  const [root, namespace, name] = labels.toReversed();
+  if (labels.length === 1 && root === 'dns-version') return { addresses: [], text: '1.0.0' };
+  if (root !== 'svc') return undefined;
+  if (namespace === undefined || name === undefined) return zone.hasImports(namespace) ? NOTHING : undefined;
+  const service = zone.imported(namespace, name);
+  return service && findBelow(labels.slice(0, -3), { ...service, name }, [], options);
 }
 
 function find(labels: readonly string[], zone: ZoneIndex, options: ZoneOptions): Found | undefined {

@@ -2,6 +2,7 @@
 import { isPort, parseAddress } from '../../base/ip-address.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import { IMPORT_NAME_LABEL, IMPORTED_LABEL } from '../../api/multicluster.js';
 import { keyOf } from '../../api/object.js';
 
 export interface NamedPort {
@@ -17,6 +18,8 @@ export interface ServiceRecord {
   readonly clusterIPs: readonly string[];
   readonly externalName: string | undefined;
   readonly ports: readonly NamedPort[];
+  /** The name of the ServiceImport whose address this Service holds. */
+  readonly imported: string | undefined;
 }
 
 export interface EndpointRecord {
@@ -37,6 +40,7 @@ function serviceRecord({ metadata, spec }: Service): ServiceRecord {
   return {
     namespace: metadata.namespace ?? '',
     name: metadata.name ?? '',
+    imported: metadata.labels?.[IMPORTED_LABEL] === 'true' ? metadata.labels[IMPORT_NAME_LABEL] : undefined,
     headless: !external && ips.includes('None'),
     clusterIPs: external ? [] : ips.flatMap((ip) => parseAddress(ip) ?? []),
     externalName: external ? spec.externalName?.replace(/\.$/, '') : undefined,
@@ -67,6 +71,21 @@ export class ZoneIndex {
   private readonly serviceOfSlice = new Map<string, string>();
   private readonly byClusterIp = new Map<string, Set<string>>();
   private readonly byEndpointIp = new Map<string, Set<string>>();
+  /** Namespace to the keys of its Services that stand for imports. */
+  private readonly imports = new Map<string, Set<string>>();
+
+  /** In that namespace, or else in any. */
+  hasImports(namespace?: string): boolean {
+    return namespace === undefined ? this.imports.size > 0 : this.imports.has(namespace);
+  }
+
+  imported(namespace: string, name: string): ServiceRecord | undefined {
+    for (const key of this.imports.get(namespace) ?? []) {
+      const service = this.services.get(key);
+      if (service?.imported === name) return service;
+    }
+    return undefined;
+  }
 
   service(namespace: string, name: string): ServiceRecord | undefined {
     return this.services.get(`${namespace}/${name}`);
@@ -111,6 +130,7 @@ export class ZoneIndex {
     this.services.set(key, record);
     this.namespaces.set(record.namespace, (this.namespaces.get(record.namespace) ?? 0) + 1);
     for (const ip of record.clusterIPs) addTo(this.byClusterIp, ip, key);
+    if (record.imported !== undefined) addTo(this.imports, record.namespace, key);
   }
 
   removeService(service: Service): void {
@@ -122,6 +142,7 @@ export class ZoneIndex {
     if (left > 0) this.namespaces.set(record.namespace, left);
     else this.namespaces.delete(record.namespace);
     for (const ip of record.clusterIPs) removeFrom(this.byClusterIp, ip, key);
+    removeFrom(this.imports, record.namespace, key);
   }
 
   setSlice(slice: EndpointSlice): void {

@@ -175,6 +175,24 @@ describe('the DNS server', () => {
     assert.equal((await ask('other.svc.cluster.local', 'A')).rcode, 'NXDOMAIN');
   });
 
+  it('serves clusterset.local while there are imports, and leaves it to the resolvers otherwise', async () => {
+    const name = 'web.shop.svc.clusterset.local';
+    const answers = async (ip: string) => {
+      while (data((await ask(name, 'A')).answers)[0] !== ip);
+    };
+    assert.deepEqual(data((await ask(name, 'A')).answers), ['203.0.113.9']);
+    const derived = service('derived', { clusterIP: '10.96.0.9', ports: [{ name: 'http', port: 80 }] });
+    derived.metadata.labels = { 'skein.dev/imported': 'true', 'multicluster.kubernetes.io/service-name': 'web' };
+    await client.create(SERVICES, derived);
+    await answers('10.96.0.9');
+    const srv = await ask(`_http._tcp.${name}`, 'SRV');
+    assert.deepEqual(data(srv.answers), [{ priority: 0, weight: 100, port: 80, target: name }]);
+    assert.equal((await ask('db.shop.svc.clusterset.local', 'A')).rcode, 'NXDOMAIN');
+    assert.deepEqual(data((await ask('web.shop.svc.cluster.local', 'A')).answers), ['10.96.0.5']);
+    await client.delete(SERVICES, 'shop', 'derived');
+    await answers('203.0.113.9');
+  });
+
   it('describes ports by SRV, with the addresses of the targets', async () => {
     const reply = await ask('_http._tcp.web.shop.svc.cluster.local', 'SRV');
     assert.deepEqual(data(reply.answers), [
