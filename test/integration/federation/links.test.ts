@@ -234,6 +234,18 @@ describe('links', function () {
       await assert.rejects(dialAsB(tls, { versions: [2] }), /no link protocol in common/);
     });
 
+    it('follows a key rotation that happened during a cut, by the cross-signed CA', async () => {
+      const b = world.cluster('b');
+      const [old, ca] = [b.peers[0]!.tls, await newCa('next')];
+      const next = await b.issue('b-0', ca);
+      world.cut('b');
+      b.peers[0]!.tls = { ...next, cert: `${next.cert}\n${await b.ca.crossSign(ca.certPem)}` };
+      world.heal('b');
+      const link = world.links('a').get('b')!;
+      await withHeartbeats(() => link.record.remote.ca.trim() === ca.certPem.trim(), 'a pins the new CA alone');
+      await assert.rejects(dialAsB(old));
+    });
+
     it('follows a key rotation, and then refuses the old key', async () => {
       const peer = world.cluster('b').peers[0]!;
       const [old, unused] = [peer.tls, await token('b')];
