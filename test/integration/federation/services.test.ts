@@ -132,6 +132,19 @@ describe('Services across clusters', function () {
     assert.equal(await text((await dial('b')).end()), 'a:');
   });
 
+  it('removes the gateway of a peer that is dead', async () => {
+    await serve('a', 'shop', 'web');
+    await until(leadsTo('b', '127.0.0.1'), 'b has a gateway');
+    const { metadata, ports } = (await world.client('b').list<EndpointSlice>(ENDPOINTSLICES)).items[0]!;
+    await world.client('b').create<EndpointSlice>(ENDPOINTSLICES, {
+      metadata: { namespace: 'shop', name: 'left-behind', labels: metadata.labels! },
+      addressType: 'IPv4',
+      endpoints: [{ addresses: ['10.244.1.1'], conditions: { ready: true }, nodeName: 'b-1' }],
+      ports: ports!,
+    });
+    await until(leadsTo('b', '127.0.0.1'), 'only the living gateway is left');
+  });
+
   it('sends nothing of a namespace that is not offered', async () => {
     await world.links('b').administration.grant('a', { accepted: ['private'] });
     await serve('a', 'private', 'secret');
