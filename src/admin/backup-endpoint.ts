@@ -22,7 +22,7 @@ export interface BackupDeps {
   nowMs(): number;
 }
 
-export async function sendBackup(deps: BackupDeps, response: ApiResponse, withKeys: boolean): Promise<void> {
+export async function takeBackup(deps: BackupDeps, withKeys: boolean) {
   await deps.fresh();
   const { revision, epoch, records } = deps.snapshot();
   // Records are immutable: what is written meanwhile makes new ones.
@@ -35,7 +35,12 @@ export async function sendBackup(deps: BackupDeps, response: ApiResponse, withKe
     records: chosen.length,
     ...(withKeys ? { keys: deps.keys() } : {}),
   };
+  return { header, records: chosen };
+}
+
+export async function sendBackup(deps: BackupDeps, response: ApiResponse, withKeys: boolean): Promise<void> {
+  const { header, records } = await takeBackup(deps, withKeys);
   response.writeHead(200, { 'Content-Type': 'application/octet-stream' });
   // One chunk ahead: the reader sets the pace.
-  await pipeline(Readable.from(writeBackup(header, chosen), { highWaterMark: 1 }), bodyOf(response));
+  await pipeline(Readable.from(writeBackup(header, records), { highWaterMark: 1 }), bodyOf(response));
 }

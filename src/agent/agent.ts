@@ -26,6 +26,7 @@ import { SealedDisk } from '../store/sealed-disk.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
 import { createApi } from './api.js';
+import { createBackups } from './backups.js';
 import type { AgentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
@@ -251,6 +252,11 @@ async function assemble(
       }));
   const isCurrent = () => replica.view !== undefined;
   const images = createRegistry(nodeDeps, { config, nodeName, sites, peerServers, isCurrent });
+  const backups = createBackups(
+    { ...apiDeps, replica, reads: api.reads, servers: sites.servers, registry: images.parts, keyring, rotation },
+    identity,
+    config.dataDir,
+  );
   const nodeSettings: NodeSettings = {
     config,
     nodeName,
@@ -266,7 +272,7 @@ async function assemble(
     peerServers,
     isCurrent,
     registry: images,
-    handlers: [images.blobHandler],
+    handlers: [images.blobHandler, backups.handler],
     access: api,
   };
   const node = new NodeNameClaim(
@@ -296,6 +302,7 @@ async function assemble(
     {
       importImage: (archive) => node.importImage(archive),
       registry: images.handlers,
+      backup: backups.store,
       workers,
       rotation,
       links: federation.routes,
@@ -312,7 +319,7 @@ async function assemble(
     { identity, keyring, ipv6 },
     meshView,
     store,
-    { ...api, whileElected: federation.whileElected },
+    { ...api, whileElected: federation.whileElected, backups: backups.controllers },
     registry,
     onFailure,
   );

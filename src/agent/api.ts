@@ -9,7 +9,6 @@ import { ApiError, badRequest, type Status } from '../api/errors.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import type { Node } from '../api/types/core-v1.js';
 import { InProcessClient } from '../control/apiserver/client.js';
-import { VERSION } from '../control/apiserver/http/path-handler.js';
 import type { PathExtension } from '../control/apiserver/http/routes.js';
 import { ApiServer } from '../control/apiserver/http/server.js';
 import { createApiPipeline, type ApiPipeline } from '../control/apiserver/pipeline.js';
@@ -55,6 +54,7 @@ import type { Sites } from './sites.js';
 import type { Store } from './store.js';
 import { createAdminApi, type AdminDeps } from '../admin/routes.js';
 import { PeerForwarder } from '../admin/peer-forwarding.js';
+import { backupHealth, backupWarningsIn } from '../admin/backups/health.js';
 import { describeStatus } from '../admin/status.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { createTokenStore } from '../admin/tokens.js';
@@ -71,7 +71,7 @@ const SOCKETS_PER_NODE = 256;
 
 type Keys = Enrolment & { readonly certificates: Certificates; readonly keyring: Keyring };
 /** What skein's own routes need of parts that are created after the API. */
-type LaterParts = Pick<AdminDeps, 'importImage' | 'registry'> & {
+type LaterParts = Pick<AdminDeps, 'importImage' | 'registry' | 'backup'> & {
   readonly workers: Workers;
   readonly links: Federation['routes'];
   readonly rotation: KeyRotation;
@@ -307,10 +307,12 @@ function createExtension(
         ...warnings(),
         ...mesh.warnings(),
         ...release.warnings(),
+        ...backupWarningsIn(replica, clock.nowMs()),
         ...workers.warnings(),
         ...rotation.warnings(),
       ]),
       kubernetes: release.state,
+      backups: backupHealth(replica),
       workers: workers.list(),
     }),
     join: (body, witness, localAddress) => joins.atApi(body, witness, localAddress),
@@ -374,17 +376,6 @@ function createExtension(
     logs,
     links: links((first) => joins.addresses(first)),
     conflicts: { registry: history.registry, conflicts: () => replica.conflicts, fresh: () => history.fresh() },
-    backup: {
-      fresh: () => history.fresh(),
-      snapshot: () => replica.snapshot(),
-      facts: { clusterId, clusterCidr, serviceCidr, version: VERSION.gitVersion },
-      keys: () => {
-        rotation.refuseWhileRunning('a backup with keys');
-        const { caCertPem, caKeyPem, clusterSecret } = keyring.identity;
-        return { caCertPem, caKeyPem, clusterSecret };
-      },
-      nowMs: () => clock.nowMs(),
-    },
     upgrades: new Upgrades({ serverOf: (name) => sites.servers.kubelet(name) }),
     network: (test) => sites.reports.collect(test),
     forwarder: new PeerForwarder({

@@ -20,6 +20,7 @@ import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Keyring } from '../security/identity/keyring.js';
 import type { MachineWatch } from '../p2p/machine-watch.js';
 import type { Api } from './api.js';
+import type { Backups } from './backups.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { createMergeReporter } from '../cluster/partition-warnings.js';
@@ -62,6 +63,7 @@ export type ControlPlaneSettings = Pick<
 
 type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorizer' | 'aggregation' | 'metricsApis'> & {
   readonly frontProxy: FrontProxyAuthority;
+  readonly backups?: Backups['controllers'];
   /** What else runs during a term of the `controllers` role. */
   readonly whileElected?: (environment: ComponentBase & Pick<Api, 'client'>) => Service;
 };
@@ -204,7 +206,8 @@ function roleFactories(
         { clusterCidr },
       );
       const others = api.whileElected ? [api.whileElected(environment)] : [];
-      return new ServiceGroup('controllers', [controllers, allocator, nodes, ...others], base.log);
+      const backups = api.backups ? [api.backups(environment)] : [];
+      return new ServiceGroup('controllers', [controllers, allocator, nodes, ...backups, ...others], base.log);
     },
   };
 }

@@ -67,6 +67,7 @@ export function registryParts(deps: NodeDeps, settings: RegistrySettings, direct
     addManifest: (push) => handlers.addManifest(push),
   };
   return {
+    store,
     blobs,
     handlers,
     own,

@@ -26,6 +26,8 @@ export interface Registry {
   /** For the kubelet's server. */
   readonly blobHandler: ExtraHandler;
   readonly images: ClusterImages;
+  /** For backups. */
+  readonly parts: () => Promise<Pick<RegistryParts, 'store' | 'blobs'>>;
 }
 
 export function createRegistry(
@@ -63,6 +65,7 @@ export function createRegistry(
   const endpoints = new Set([`127.0.0.1:${settings.config.registryPort}`]);
   return {
     service: new ServiceGroup('registry', [keeper, records, loaded], deps.log),
+    parts: load,
     handlers: async () => (await load()).handlers,
     own: async () => (await load()).own,
     blobHandler(request, response) {

@@ -13,6 +13,8 @@ export interface CommandOptions {
   readonly input?: string;
   /** The program is killed after so many milliseconds; 30,000 unless told. */
   readonly timeoutMs?: number;
+  /** The program gets SIGTERM when this aborts. */
+  readonly signal?: AbortSignal;
 }
 
 export interface Command {
@@ -50,6 +52,9 @@ export const systemCommand: Command = {
   run(program, args, options = {}) {
     return new Promise((resolve, reject) => {
       const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'], timeout: options.timeoutMs ?? 30_000 });
+      const end = () => child.kill('SIGTERM');
+      options.signal?.addEventListener('abort', end);
+      child.on('exit', () => options.signal?.removeEventListener('abort', end));
       const out: Buffer[] = [];
       const err: Buffer[] = [];
       child.stdout.on('data', (chunk: Buffer) => out.push(chunk));

@@ -21,7 +21,8 @@ const TIMEOUT_MS = 30_000;
 
 interface Waiting {
   pid: number;
-  late: boolean;
+  /** What it is to be ended with, once its pid is known. */
+  signal?: NodeJS.Signals;
   readonly ended: (answer: string, hasOutput: boolean) => void;
 }
 
@@ -43,7 +44,7 @@ class Launcher implements Command {
       if (options.input !== undefined) await writeFile(`${file}.in`, options.input, { mode: 0o600 });
       const input = options.input === undefined ? '/dev/null' : `${file}.in`;
       const line = `launch ${shellWords([id, input, program, ...args])}\n`;
-      const { answer, hasOutput } = await this.answer(shell, id, line, options.timeoutMs ?? TIMEOUT_MS);
+      const { answer, hasOutput } = await this.answer(shell, id, line, options);
       if (answer === 'lost') throw new Error(`the shell that runs programs ended before ${program} did`);
       if (answer === 'missing') {
         throw Object.assign(new Error(`spawn ${program} ENOENT`), { code: 'ENOENT', syscall: `spawn ${program}` });
@@ -62,27 +63,30 @@ class Launcher implements Command {
     shell: ChildProcessByStdio<Writable, Readable, null>,
     id: string,
     script: string,
-    timeoutMs: number,
+    { timeoutMs = TIMEOUT_MS, signal }: CommandOptions,
   ): Promise<{ readonly answer: string; readonly hasOutput: boolean }> {
     return new Promise((resolve) => {
       const late = AbortSignal.timeout(timeoutMs);
-      const stop = () => {
+      const endWith = (name: NodeJS.Signals) => () => {
         const waiting = this.waiting.get(id);
         if (!waiting) return;
-        waiting.late = true;
-        if (waiting.pid > 0) killQuietly(waiting.pid);
+        waiting.signal = name;
+        if (waiting.pid > 0) killQuietly(waiting.pid, name);
       };
+      const [stop, terminate] = [endWith('SIGKILL'), endWith('SIGTERM')];
       late.addEventListener('abort', stop, { once: true });
+      signal?.addEventListener('abort', terminate, { once: true });
       this.waiting.set(id, {
         pid: 0,
-        late: false,
         ended: (answer, hasOutput) => {
           late.removeEventListener('abort', stop);
+          signal?.removeEventListener('abort', terminate);
           this.waiting.delete(id);
           if (this.waiting.size === 0) hold(shell, false);
           resolve({ answer, hasOutput });
         },
       });
+      if (signal?.aborted) terminate();
       hold(shell, true);
       shell.stdin.write(script);
     });
@@ -123,7 +127,7 @@ class Launcher implements Command {
       if (word !== 'pid') waiting.ended(word, more === 'output');
       else {
         waiting.pid = Number(more);
-        if (waiting.late) killQuietly(waiting.pid);
+        if (waiting.signal) killQuietly(waiting.pid, waiting.signal);
       }
     }
   }
@@ -138,9 +142,9 @@ function hold(shell: ChildProcessByStdio<Writable, Readable, null>, alive: boole
   }
 }
 
-function killQuietly(pid: number): void {
+function killQuietly(pid: number, signal: NodeJS.Signals): void {
   try {
-    process.kill(pid, 'SIGKILL');
+    process.kill(pid, signal);
   } catch {
     // It ended just now.
   }

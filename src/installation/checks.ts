@@ -60,6 +60,7 @@ const NO_WIREGUARD = 'pod traffic to other networks is not encrypted and cannot 
 const USEFUL: Readonly<Record<string, { readonly package: string; readonly without: string }>> = {
   conntrack: { package: 'conntrack', without: 'UDP flows to deleted endpoints last until they time out' },
   btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, replicas or snapshots' },
+  restic: { package: 'restic', without: 'there can be no scheduled backups' },
   wg: { package: 'wireguard-tools', without: NO_WIREGUARD },
   'wireguard-go': { package: 'wireguard-go', without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
 };

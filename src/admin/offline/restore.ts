@@ -42,6 +42,22 @@ export interface Restored extends BackupSummary {
   readonly aside: string | undefined;
 }
 
+export interface RestoreOptions {
+  readonly replace: boolean;
+  readonly passphrase?: string;
+  /** Changes the records on their way into the store. */
+  readonly rewrite?: (records: AsyncIterable<ObjectRecord>) => AsyncIterable<ObjectRecord>;
+}
+
+/** What the directory holds of a cluster. Throws {@link NotEmpty} unless that is nothing, or is to be replaced. */
+export function checkVacant(dataDir: string, replace: boolean): string[] {
+  const present = OF_A_CLUSTER.filter((name) => existsSync(join(dataDir, name)));
+  if (present.length > 0 && !replace) {
+    throw new NotEmpty(`${dataDir} holds a cluster already: name another --data-dir, or use --replace`);
+  }
+  return present;
+}
+
 /**
  * Nothing is changed unless the whole backup is good. With `replace` what the directory holds of a cluster is put aside and
  * kept. Throws `BackupUnreadable`, {@link NotEmpty}, or what the file system says.
@@ -49,13 +65,10 @@ export interface Restored extends BackupSummary {
 export async function restore(
   file: string,
   dataDir: string,
-  { replace, passphrase }: { readonly replace: boolean; readonly passphrase?: string },
+  { replace, passphrase, rewrite = (records) => records }: RestoreOptions,
 ): Promise<Restored> {
   const summary = await checkBackup(file, passphrase);
-  const present = OF_A_CLUSTER.filter((name) => existsSync(join(dataDir, name)));
-  if (present.length > 0 && !replace) {
-    throw new NotEmpty(`${dataDir} holds a cluster already: name another --data-dir, or use --replace`);
-  }
+  const present = checkVacant(dataDir, replace);
   const storePath = join(dataDir, 'store');
   const unlock = existsSync(storePath) ? await lockStore(storePath) : () => Promise.resolve();
   try {
@@ -64,7 +77,7 @@ export async function restore(
     await rm(fresh, { recursive: true, force: true });
     await mkdir(fresh, { mode: 0o700 });
     const path = join(fresh, 'store');
-    await fill(path, recordsIn(file, passphrase), summary);
+    await fill(path, rewrite(recordsIn(file, passphrase)), summary);
     const aside = present.length > 0 ? await putAside(dataDir, present) : undefined;
     const { clusterCidr, serviceCidr, keys } = summary.header;
     await writeFoundingFacts(dataDir, { clusterCidr, serviceCidr, ...(keys ? { keys } : {}) });

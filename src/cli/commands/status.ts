@@ -4,9 +4,11 @@ import { addConnectionOptions, connect, type ConnectionFlags } from '../connecti
 import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
 import { rangeText, type VersionRange } from '../../base/version-range.js';
+import type { BackupHealth } from '../../api/backups/summary.js';
 import { ApiError } from '../../api/errors.js';
 import { PROTECTIONS, type Protection } from '../../api/federation/protection.js';
 import { NETWORK_PATH, type NetworkReport } from '../../api/network-report.js';
+import { scheduleTable } from '../printers/backups.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
 import { networkTable } from '../printers/network.js';
@@ -37,6 +39,7 @@ export interface ClusterStatus {
   readonly network?: NetworkReport;
   /** Added here from the Protection objects. */
   readonly protections?: readonly Protection[];
+  readonly backups?: readonly BackupHealth[];
   /** The format in which the cluster writes. */
   readonly level?: number;
   /** The release that is served, and the peers that keep it from being newer. */
@@ -91,12 +94,12 @@ export function configure(command: Command, context: CliContext): void {
       const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch(optional);
       const protections = (await client.list<Protection>(PROTECTIONS, { resourceVersion: '0' }).catch(optional))?.items;
       const status = { ...own, ...(network ? { network } : {}), ...(protections?.length ? { protections } : {}) };
-      context.stdout.write(flags.output === 'json' ? jsonText(status) : statusText(status));
+      context.stdout.write(flags.output === 'json' ? jsonText(status) : statusText(status, context.clock.nowMs()));
     });
 }
 
 /** The cluster, its peers, its roles and its paths; then what to worry about. */
-export function statusText(status: ClusterStatus): string {
+export function statusText(status: ClusterStatus, nowMs = 0): string {
   const names = new Map(status.peers.map(({ id, name }) => [id, name]));
   const nameOf = (id: string | null | undefined) => (id ? (names.get(id) ?? id) : '<none>');
   const blocks = [columns(summaryRows(status, nameOf)), columns(peerRows(status, nameOf))];
@@ -105,6 +108,7 @@ export function statusText(status: ClusterStatus): string {
   const paths = status.network && networkTable(status.network, status.self.name);
   if (paths) blocks.push(paths);
   if (status.protections) blocks.push(protectionTable(status.protections));
+  if (status.backups?.length) blocks.push(scheduleTable(status.backups, nowMs));
   if (status.warnings.length > 0) blocks.push(status.warnings.map((text) => `Warning: ${text}\n`).join(''));
   return blocks.join('\n');
 }

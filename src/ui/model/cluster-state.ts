@@ -1,4 +1,5 @@
 /** Peers, who has which role, and the parts that the cluster is in, from what the peers that can be asked say. */
+import type { BackupHealth } from '../../api/backups/summary.js';
 
 export interface Peer {
   readonly id: string;
@@ -23,6 +24,7 @@ export interface Status {
   readonly revision: number;
   readonly peers: readonly Peer[];
   readonly warnings: readonly string[];
+  readonly backups?: readonly BackupHealth[];
 }
 
 export interface Part {
@@ -43,6 +45,7 @@ export interface ClusterState {
   readonly missing: readonly Peer[];
   readonly peers: readonly Peer[];
   readonly warnings: readonly string[];
+  readonly backups: readonly BackupHealth[];
 }
 
 /** @param answers what each peer that answered says; the peer in use first */
@@ -81,6 +84,7 @@ export function clusterState(answers: readonly Status[]): ClusterState {
     missing: peers.filter(({ name }) => !placed.has(name)),
     peers: peers.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     warnings: answers[0]?.warnings ?? [],
+    backups: answers[0]?.backups ?? [],
   };
 }
 

@@ -4,6 +4,7 @@ import { useApp } from '../app.js';
 import { roleText } from '../model/cluster-changes.js';
 import type { ClusterState, Peer } from '../model/cluster-state.js';
 import { durationText } from '../model/time.js';
+import { Backups } from '../parts/backups.js';
 import { Failure } from '../parts/failure.js';
 import { Flight } from '../parts/flight.js';
 import { Paths } from '../parts/paths.js';
@@ -58,6 +59,7 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
         hrefOf={({ name }) => hrefTo('nodes', name)}
         empty=""
       />
+      <Backups schedules={state.backups} />
       <Paths />
       <Protections />
       <h2 class="section">What happened</h2>

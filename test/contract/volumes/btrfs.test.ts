@@ -321,6 +321,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       pool,
       log: silentLogger,
       node: 'here',
+      client: undefined as never,
+      claims: undefined as never,
       volumes: {
         get: () => ({ ...volume, metadata: { ...volume.metadata, annotations: { [COPIES]: 'here' } } }),
       } as never,

@@ -169,6 +169,7 @@ async function createAgent(site: Site, node: string, root: string) {
   const transfers = transferHandler(volumes, h.log);
   const archives = archivesHandler({
     ...deps,
+    claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
     node,
     frozen: (volume, path, use) => volumes.frozen(volume, path, use),
     has: (volume) => volumes.has(volume),

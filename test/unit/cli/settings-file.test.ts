@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { changeKubeconfig, withoutContext } from '../../../src/cli/kubeconfig-file.js';
-import { passphraseIn } from '../../../src/cli/commands/backup.js';
+import { passphraseIn } from '../../../src/cli/backups/target-flags.js';
 import { readSettings } from '../../../src/cli/settings-file.js';
 
 /** As editors of Windows and old Macs save it. */

@@ -4,7 +4,7 @@
  * | request | answer |
  * |---|---|
  * | `GET /skein/v1/volume-archives/<volume>` | the archive, of one instant where the volume is on btrfs; 409 when another machine has the volume |
- * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume and on the disk; 409 when that has files already or is being loaded, or this machine has a copy of it |
+ * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume and on the disk; 409 when that has files already or is being loaded, or this machine has a copy of it; 507 without room |
  */
 import { spawn } from 'node:child_process';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -15,22 +15,18 @@ import { pipeline } from 'node:stream/promises';
 import type { Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { capacityOf, DIRECTORY, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
-import type { Lister } from '../../../client/informer.js';
 import { feed } from '../feed.js';
 import { emptyTree } from '../mounts.js';
-import type { VolumePool } from '../pool/volume-pool.js';
+import { PoolError, type VolumePool } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
+import { expectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
 
 export const ARCHIVES_PATH = '/skein/v1/volume-archives/';
 
-export interface VolumeArchivesDeps {
+export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
   readonly command: Command;
   readonly log: Logger;
-  readonly node: string;
   readonly pool: VolumePool;
-  readonly volumes: Lister<PersistentVolume>;
   /** The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where there are no snapshots. */
   readonly frozen: <T>(volume: string, path: string, use: (path: string) => Promise<T>) => Promise<T>;
   /** Whether this machine has the volume itself, not what it kept from before another took it. */
@@ -49,6 +45,8 @@ class Refusal extends Error {}
 export const loadingNameOf = (volume: string): string => `loading-${volume}`;
 
 const TAR = ['--numeric-owner', '--xattrs', '--acls', '--file=-'];
+/** Files that were only read give the same bytes again, which a backup then does not store twice. */
+const STABLE = ['--sort=name', '--sparse', '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime'];
 
 /** Answers requests for {@link ARCHIVES_PATH}; false leaves others alone. Only for callers that may do everything on this node. */
 export function archivesHandler(
@@ -61,10 +59,15 @@ export function archivesHandler(
     answer(deps, loading, volume, request, response).catch((error: unknown) => {
       deps.log.warn('an archive of a volume failed', { volume, error: errorText(error) });
       if (response.headersSent) response.destroy();
-      else response.writeHead(error instanceof Refusal ? 409 : 500, { connection: 'close' }).end(errorText(error));
+      else response.writeHead(statusOf(error), { connection: 'close' }).end(errorText(error));
     });
     return true;
   };
+}
+
+function statusOf(error: unknown): number {
+  if (error instanceof Refusal) return 409;
+  return error instanceof PoolError && error.code === 'ERR_POOL_FULL' ? 507 : 500;
 }
 
 async function answer(
@@ -94,19 +97,14 @@ async function save({ pool, node, has, frozen }: VolumeArchivesDeps, volume: str
   if (path === undefined || !(await has(volume))) throw new Refusal(`node ${node} does not have the volume ${volume}`);
   await frozen(volume, path, async (still) => {
     response.writeHead(200, { 'content-type': 'application/x-tar' });
-    await tar(['--create', ...TAR, '--one-file-system', `--directory=${still}`, '.'], undefined, response);
+    await tar(['--create', ...TAR, ...STABLE, '--one-file-system', `--directory=${still}`, '.'], undefined, response);
   });
 }
 
-async function load(
-  { command, pool, node, volumes, has, unpacked }: VolumeArchivesDeps,
-  volume: string,
-  content: Readable,
-): Promise<void> {
-  const present = volumes.get('', volume);
-  if (present?.spec?.csi?.driver !== SKEIN_DRIVER || !nodesOfVolume(present).includes(node)) {
-    throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
-  }
+async function load(deps: VolumeArchivesDeps, volume: string, content: Readable): Promise<void> {
+  const { command, pool, node, has, unpacked } = deps;
+  const expected = await expectedVolume(deps, volume);
+  if (!expected) throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
   const kept = await pool.find(volume);
   if (kept !== undefined && (await readdir(kept)).length > 0)
     throw new Refusal(`the volume ${volume} has files: nothing was changed`);
@@ -115,8 +113,7 @@ async function load(
   const name = isNew ? loadingNameOf(volume) : volume;
   if (isNew && kept !== undefined) await pool.remove(volume);
   if (isNew) await pool.remove(name);
-  const isDirectory = present.spec.csi.volumeAttributes?.[DIRECTORY] === 'true';
-  await pool.create(name, capacityOf(present).value, isDirectory);
+  await pool.create(name, expected.bytes, expected.isDirectory);
   const path = (await pool.find(name)) ?? '';
   try {
     await tar(

@@ -17,6 +17,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { Random } from '../../../base/random.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
+import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { Quantity } from '../../../api/quantity.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
@@ -72,6 +73,7 @@ const SWEEP = 'sweep';
 const SWEEP_MS = 10 * 60_000;
 /** A claim that is to grow is looked at again after so long, in milliseconds, while its volume is elsewhere. */
 const LOOK_MS = 5_000;
+const RESTORE_LOOK_MS = 1_000;
 const MODES: ReadonlySet<string> = new Set(['ReadWriteOnce', 'ReadWriteOncePod']);
 
 export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Controller {
@@ -148,19 +150,22 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     }
   }
 
-  async function provision(claim: PersistentVolumeClaim): Promise<void> {
+  async function provision(claim: PersistentVolumeClaim): Promise<ReconcileResult | void> {
     if (claim.spec?.volumeName || annotationOf(claim, ANNOTATION.selectedNode) !== nodeName) return;
     const name = nameFor(claim);
     if (volumes.get('', name)) return;
     const storageClass = await classOf(claim);
     if (storageClass?.provisioner !== SKEIN_DRIVER) return;
+    // Its data is sent here, and gets this name when all of it has arrived.
+    const isRestored = isRestoredClaim(claim);
+    if (isRestored && !(await pool.find(name))) return { requeueAfterMs: RESTORE_LOOK_MS };
     say(claim, 'Normal', 'Provisioning', `External provisioner is provisioning volume for claim "${keyOf(claim)}"`);
     try {
       check(claim);
       await checkTopology(storageClass);
       const settings = readParameters(storageClass);
       if (settings.copies > 0) await deps.needCopies();
-      const source = await findSource(client, claim, volumes);
+      const source = isRestored ? undefined : await findSource(client, claim, volumes);
       if (source && settings.isDirectory)
         throw new PoolError('ERR_POOL', 'a plain directory volume cannot have a dataSource');
       if (source) await deps.fill(name, requestOf(claim).value, source);

@@ -1,0 +1,157 @@
+/**
+ * How backups are laid out in a restic repository. Pure.
+ *
+ * A backup is one snapshot for each part (a volume, or the registry's images), and a last one with the manifest and the objects. Only
+ * what that last snapshot names counts: restic also stores a stream that broke off.
+ */
+import { rfc3339 } from '../../base/clock.js';
+import { isRecord } from '../../base/is-record.js';
+import { compareText } from '../../base/text-order.js';
+import { BackupError, type ListedBackup, type Part } from './resources.js';
+
+export const MANIFEST_FILE = 'backup.json';
+/** As `skein backup` writes it. */
+export const STORE_FILE = 'cluster.backup';
+export const OBJECTS_FILE = 'objects.json';
+export const IMAGES_FILE = 'images.tar';
+/** As `skein volume save` names it. */
+export const volumeFile = (namespace: string, claim: string): string => `${namespace}.${claim}.tar`;
+
+export interface BackupName {
+  readonly id: string;
+  readonly cluster: string;
+  readonly schedule: string;
+}
+
+export interface SavedVolume extends Part {
+  readonly namespace: string;
+  readonly claim: string;
+  readonly node: string;
+}
+
+/** Why a backup is incomplete. Without a namespace, it concerns all of them. */
+export interface Problem {
+  readonly namespace?: string;
+  readonly claim?: string;
+  readonly message: string;
+}
+
+export interface Manifest extends BackupName {
+  readonly format: 1;
+  readonly namespaces: readonly string[];
+  readonly volumes: readonly SavedVolume[];
+  readonly images?: Part;
+  readonly problems: readonly Problem[];
+}
+
+export interface ResticSnapshot {
+  readonly id: string;
+  readonly tags: readonly string[];
+}
+
+export interface StoredBackup extends BackupName {
+  readonly timeMs: number;
+  /** The snapshot with the manifest; undefined while the backup runs, and if it was interrupted. */
+  readonly manifest: string | undefined;
+  readonly parts: readonly string[];
+  readonly complete: boolean;
+}
+
+/** `20261226-030000-x7k2p`, in UTC. */
+export const backupId = (timeMs: number, suffix: string): string =>
+  `${rfc3339(timeMs).replaceAll(/[-:Z]/g, '').replace('T', '-')}-${suffix}`;
+
+/** NaN for a text that is no id. */
+export function timeOfBackup(id: string): number {
+  const [, year, month, day, hour, minute, second] = /^(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)-\w{1,16}$/.exec(id) ?? [];
+  return year === undefined ? NaN : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+}
+
+const nameTags = ({ id, cluster, schedule }: BackupName) => [
+  `backup=${id}`,
+  `cluster=${cluster}`,
+  `schedule=${schedule}`,
+];
+export const partTags = (name: BackupName): string[] => [...nameTags(name), 'part'];
+
+export const partsOf = ({ volumes, images }: Manifest): Part[] => [...volumes, ...(images ? [images] : [])];
+
+export const manifestTags = (manifest: Manifest): string[] => [
+  ...nameTags(manifest),
+  manifest.problems.length === 0 ? 'complete' : 'incomplete',
+  `parts=${partsOf(manifest).length}`,
+];
+
+const valueOf = ({ tags }: ResticSnapshot, key: string) =>
+  tags.find((tag) => tag.startsWith(`${key}=`))?.slice(key.length + 1);
+
+/** The newest first. Snapshots that skein did not make are left out. */
+export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] {
+  const groups = new Map<string, { readonly name: BackupName; readonly members: ResticSnapshot[] }>();
+  for (const snapshot of snapshots) {
+    const [id = '', cluster, schedule] = ['backup', 'cluster', 'schedule'].map((key) => valueOf(snapshot, key));
+    if (Number.isNaN(timeOfBackup(id)) || cluster === undefined || schedule === undefined) continue;
+    const key = JSON.stringify([id, cluster, schedule]);
+    if (!groups.has(key)) groups.set(key, { name: { id, cluster, schedule }, members: [] });
+    groups.get(key)?.members.push(snapshot);
+  }
+  const backups = [...groups.values()].map(({ name, members }) => {
+    const last = members.find((member) => valueOf(member, 'parts') !== undefined);
+    const parts = members.filter(({ tags }) => tags.includes('part')).map(({ id }) => id);
+    const complete = last?.tags.includes('complete') === true && parts.length >= Number(valueOf(last, 'parts'));
+    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, complete };
+  });
+  return backups.sort((a, b) => compareText(b.id, a.id));
+}
+
+export const listed = (backups: readonly StoredBackup[]): ListedBackup[] =>
+  backups
+    .filter(({ manifest }) => manifest !== undefined)
+    .map(({ id, timeMs, cluster, schedule, complete }) => ({ id, time: rfc3339(timeMs), cluster, schedule, complete }));
+
+/**
+ * The backups to restore from, the newest first: the one that is named, else those of the cluster `own`, else those of the only cluster
+ * there is. Throws {@link BackupError}.
+ */
+export function candidates(backups: readonly StoredBackup[], id: string | undefined, own?: string): StoredBackup[] {
+  const found = backups.filter((one) => one.manifest !== undefined && (id === undefined || one.id === id));
+  if (found.length === 0) throw new BackupError(`the target has no backup${id === undefined ? '' : ` ${id}`}`);
+  if (found.some(({ cluster }) => cluster === own)) return found.filter(({ cluster }) => cluster === own);
+  if (new Set(found.map(({ cluster }) => cluster)).size === 1) return found;
+  throw new BackupError(
+    'the target has backups of several clusters: choose one from `skein backup list` with --backup',
+  );
+}
+
+export const problemText = ({ namespace, claim, message }: Problem): string =>
+  claim === undefined ? message : `claim ${namespace}/${claim}: ${message}`;
+
+const hasTexts = (value: unknown, ...keys: readonly string[]): value is Record<string, unknown> =>
+  isRecord(value) && keys.every((key) => typeof value[key] === 'string');
+
+export const isPart = (value: unknown): value is Part =>
+  hasTexts(value, 'file', 'sha256', 'snapshot') &&
+  /^[\da-f]{8,64}$/.test(String(value['snapshot'])) &&
+  Number.isSafeInteger(value['bytes']);
+
+const isListOf = (value: unknown, fits: (item: unknown) => boolean) => Array.isArray(value) && value.every(fits);
+
+/** Throws {@link BackupError}. */
+export function parseManifest(text: string): Manifest {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    throw new BackupError(`${MANIFEST_FILE} of the backup is not JSON`);
+  }
+  if (isRecord(value) && value['format'] !== 1)
+    throw new BackupError('the backup has a format that this release cannot read');
+  const isValid =
+    hasTexts(value, 'id', 'cluster', 'schedule') &&
+    isListOf(value['namespaces'], (name) => typeof name === 'string') &&
+    isListOf(value['volumes'], (volume) => hasTexts(volume, 'namespace', 'claim', 'node') && isPart(volume)) &&
+    isListOf(value['problems'], (problem) => hasTexts(problem, 'message')) &&
+    (value['images'] === undefined || isPart(value['images']));
+  if (!isValid) throw new BackupError(`${MANIFEST_FILE} of the backup is malformed`);
+  return value as Manifest;
+}

@@ -1,0 +1,42 @@
+/** The objects of a backup, and what becomes of each claim's data. Pure. */
+import { controllerOf, type KubeObject } from '../object.js';
+import type { ResourceRef } from '../resource.js';
+import { annotationOf, boundVolumeOf, SKEIN_DRIVER } from '../storage/claims.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
+import { BACKUP_ANNOTATION } from './resources.js';
+import { isRestoredClaim } from './restored-claims.js';
+
+export interface StoredObject {
+  readonly group: string;
+  readonly resource: string;
+  readonly object: KubeObject;
+}
+
+export const isOf = (stored: Omit<StoredObject, 'object'>, { group, resource }: ResourceRef): boolean =>
+  stored.group === group && stored.resource === resource;
+
+export const objectsOf = <T extends KubeObject>(all: readonly StoredObject[], resource: ResourceRef): T[] =>
+  all.filter((stored) => isOf(stored, resource)).map(({ object }) => object as T);
+
+export type ClaimData =
+  | 'saved'
+  /** By its annotation. It is restored empty. */
+  | 'skipped'
+  /** It goes with its pod, or is being deleted. */
+  | 'transient'
+  /** Somebody else keeps the data: a CSI driver, an NFS server. */
+  | 'foreign'
+  | 'restoring'
+  | 'unbound';
+
+export function claimClassifier(volumes: readonly PersistentVolume[]): (claim: PersistentVolumeClaim) => ClaimData {
+  const byName = new Map(volumes.map((volume) => [volume.metadata.name, volume]));
+  return (claim) => {
+    if (controllerOf(claim)?.kind === 'Pod') return 'transient';
+    const volume = boundVolumeOf(claim, (name) => byName.get(name));
+    if (!volume) return isRestoredClaim(claim) ? 'restoring' : 'unbound';
+    if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return 'foreign';
+    if (claim.metadata.deletionTimestamp !== undefined) return 'transient';
+    return annotationOf(claim, BACKUP_ANNOTATION.skip) === 'true' ? 'skipped' : 'saved';
+  };
+}

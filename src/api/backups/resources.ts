@@ -1,0 +1,159 @@
+/** The objects of scheduled backups. Both kinds are cluster-scoped, so no role within a namespace reaches them. */
+import type { KubeObject } from '../object.js';
+import type { ResourceRef } from '../resource.js';
+
+export const BACKUP_GROUP = 'backup.skein.dev';
+export const BACKUP_API_VERSION = `${BACKUP_GROUP}/v1`;
+
+const ref = (resource: string, kind: string): ResourceRef =>
+  Object.freeze({ group: BACKUP_GROUP, version: 'v1', resource, kind, namespaced: false });
+export const BACKUPSCHEDULES = ref('backupschedules', 'BackupSchedule');
+export const BACKUPRESTORES = ref('backuprestores', 'BackupRestore');
+
+/** Where the Secrets of targets are. */
+export const BACKUP_NAMESPACE = 'kube-system';
+
+/** On a peer's kubelet port: see admin/backups/delegation.ts. */
+export const DELEGATION_PATH = '/skein/v1/volume-backups';
+
+export const BACKUP_ANNOTATION = {
+  /** On a schedule: a new value starts a backup, or a trial restore. */
+  run: `${BACKUP_GROUP}/run`,
+  trial: `${BACKUP_GROUP}/trial`,
+  /** On a claim. */
+  skip: `${BACKUP_GROUP}/skip`,
+  /** On a pod. */
+  command: `${BACKUP_GROUP}/command`,
+  container: `${BACKUP_GROUP}/container`,
+  timeoutSeconds: `${BACKUP_GROUP}/timeout-seconds`,
+} as const;
+
+/** A failure whose message says all that an operator needs. */
+export class BackupError extends Error {
+  constructor(
+    message: string,
+    readonly code: 'ERR_BACKUP' | 'ERR_RESTIC_MISSING' | 'ERR_NO_REPOSITORY' | 'ERR_NO_ROOM' = 'ERR_BACKUP',
+  ) {
+    super(message);
+  }
+}
+
+export const hasBackupCode = (error: unknown, code: BackupError['code']): boolean =>
+  error instanceof BackupError && error.code === code;
+
+export interface BackupTarget {
+  /** As restic's `--repo`. */
+  readonly url: string;
+  readonly secretName: string;
+  readonly region?: string;
+  /** PEM, for an S3 server with a private CA. */
+  readonly caBundle?: string;
+  /** `TYPE BASE64`, of an SFTP server. */
+  readonly hostKey?: string;
+}
+
+export const RETENTION_PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly', 'yearly'] as const;
+export type Retention = { readonly [period in (typeof RETENTION_PERIODS)[number]]?: number };
+export const DEFAULT_RETENTION: Retention = { last: 3, daily: 7, weekly: 4, monthly: 6 };
+export const DEFAULT_TRIAL_SCHEDULE = '@weekly';
+/** As `trialSchedule`. */
+export const NEVER = 'never';
+
+export interface BackupScheduleSpec {
+  readonly schedule: string;
+  readonly trialSchedule?: string;
+  readonly timeZone?: string;
+  readonly target: BackupTarget;
+  readonly retention?: Retention;
+  readonly withCA?: boolean;
+  readonly suspend?: boolean;
+}
+
+/** One backup or trial restore. */
+export interface Run {
+  readonly startTime: string;
+  readonly result: 'Running' | 'Succeeded' | 'Incomplete' | 'Failed';
+  readonly backup?: string;
+  readonly message?: string;
+  /** The annotation's value when it began. */
+  readonly request?: string;
+  readonly endTime?: string;
+  /** Runs in a row that did not succeed, this one included. */
+  readonly failures?: number;
+}
+
+export interface ListedBackup {
+  readonly id: string;
+  readonly time: string;
+  readonly cluster: string;
+  readonly schedule: string;
+  readonly complete: boolean;
+}
+
+export interface BackupScheduleStatus {
+  /** Why the spec cannot be used. */
+  readonly invalid?: string | undefined;
+  /** The URL at which a repository was seen. None is ever created there again. */
+  readonly repository?: string | undefined;
+  readonly nextTime?: string | undefined;
+  readonly lastRun?: Run;
+  readonly lastTrial?: Run;
+  readonly lastGoodBackup?: string;
+  readonly lastGoodTime?: string;
+  readonly lastGoodTrialTime?: string;
+  /** Why old backups could not be removed. */
+  readonly retentionFailure?: string | undefined;
+  /** The newest in the repository, as of the last run. */
+  readonly backups?: readonly ListedBackup[];
+}
+
+export interface BackupSchedule extends KubeObject {
+  spec: BackupScheduleSpec;
+  status?: BackupScheduleStatus;
+}
+
+/** A stream that is stored as a restic snapshot with one file. */
+export interface Part {
+  readonly snapshot: string;
+  readonly file: string;
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
+export interface RestoredClaim {
+  readonly namespace: string;
+  readonly name: string;
+  /** Only this very claim gets the data. */
+  readonly uid: string;
+  /** Where the volume was. */
+  readonly node: string;
+  readonly part: Part;
+}
+
+export interface BackupRestoreSpec {
+  readonly target: BackupTarget;
+  readonly backup?: string;
+  /** Absent in the restore of a whole cluster, which `skein restore` writes together with its status. */
+  readonly namespace?: string;
+  readonly claim?: string;
+  readonly toNamespace?: string;
+  readonly toClaim?: string;
+  /** No volume is placed before so many nodes are ready. */
+  readonly minNodes?: number;
+}
+
+export interface BackupRestoreStatus {
+  readonly phase?: 'RestoringObjects' | 'WaitingForNodes' | 'RestoringVolumes' | 'Completed' | 'Failed';
+  readonly backup?: string;
+  readonly message?: string;
+  readonly warnings?: readonly string[];
+  readonly claims?: readonly RestoredClaim[];
+}
+
+export interface BackupRestore extends KubeObject {
+  spec: BackupRestoreSpec;
+  status?: BackupRestoreStatus;
+}
+
+export const isFinished = ({ status }: BackupRestore): boolean =>
+  status?.phase === 'Completed' || status?.phase === 'Failed';

@@ -1,0 +1,37 @@
+/**
+ * A claim that is restored names its BackupRestore as `dataSourceRef`, and stays Pending until its data is on its node. Anybody can write
+ * that reference, so it grants nothing: the restore's status says which claims get data. Pure.
+ */
+import type { PersistentVolumeClaim } from '../types/core-v1.js';
+import { BACKUP_GROUP, BACKUPRESTORES } from './resources.js';
+
+export const isRestoredClaim = ({ spec }: PersistentVolumeClaim): boolean =>
+  spec?.dataSourceRef?.apiGroup === BACKUP_GROUP && spec.dataSourceRef.kind === BACKUPRESTORES.kind;
+
+const BINDING_PREFIXES = [
+  'pv.kubernetes.io/',
+  'volume.kubernetes.io/',
+  'volume.beta.kubernetes.io/storage-provisioner',
+];
+
+/** The claim as before it was bound. With `restore` it waits for its data, and without it gets an empty volume. */
+export function unboundClaim(claim: PersistentVolumeClaim, restore: string | undefined): PersistentVolumeClaim {
+  const {
+    volumeName: _volume,
+    dataSource: _source,
+    dataSourceRef: _ref,
+    selector: _selector,
+    ...spec
+  } = claim.spec ?? {};
+  const annotations = Object.entries(claim.metadata.annotations ?? {}).filter(
+    ([key]) => !BINDING_PREFIXES.some((prefix) => key.startsWith(prefix)),
+  );
+  const source =
+    restore === undefined ? undefined : { apiGroup: BACKUP_GROUP, kind: BACKUPRESTORES.kind, name: restore };
+  return {
+    ...claim,
+    metadata: { ...claim.metadata, annotations: Object.fromEntries(annotations) },
+    spec: { ...spec, ...(source ? { dataSource: source, dataSourceRef: source } : {}) },
+    status: { phase: 'Pending' },
+  };
+}

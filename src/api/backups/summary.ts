@@ -1,0 +1,56 @@
+/** What `skein status`, the dashboard and the metrics say about backups. Pure. */
+import { isFinished, type BackupRestore, type BackupSchedule, type Run } from './resources.js';
+
+export interface BackupHealth {
+  readonly name: string;
+  readonly suspended: boolean;
+  /** When the last complete backup began. */
+  readonly lastGoodTime?: string | undefined;
+  readonly lastGoodTrialTime?: string | undefined;
+  readonly nextTime?: string | undefined;
+  readonly lastResult?: Run['result'] | undefined;
+}
+
+const OVERDUE_MS = 3_600_000;
+
+export const healthOf = ({ metadata, spec, status = {} }: BackupSchedule): BackupHealth => ({
+  name: metadata.name ?? '',
+  suspended: spec.suspend === true,
+  lastGoodTime: status.lastGoodTime,
+  lastGoodTrialTime: status.lastGoodTrialTime,
+  nextTime: status.nextTime,
+  lastResult: status.lastRun?.result,
+});
+
+function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule, nowMs: number): string[] {
+  const { invalid, lastRun, lastTrial, nextTime, retentionFailure } = status;
+  if (spec.suspend) return [`it is suspended: run \`skein backup schedule ${metadata.name} --resume\``];
+  const isRunning = lastRun?.result === 'Running' || lastTrial?.result === 'Running';
+  const dueTime = nextTime ?? metadata.creationTimestamp ?? '';
+  return [
+    invalid,
+    lastRun?.result === 'Failed' && `the last backup failed: ${lastRun.message}`,
+    lastRun?.result === 'Incomplete' && `the last backup is incomplete: ${lastRun.message}`,
+    lastTrial?.result === 'Failed' && `the last trial restore failed: ${lastTrial.message}`,
+    retentionFailure && `old backups were not removed: ${retentionFailure}`,
+    !invalid &&
+      !isRunning &&
+      nowMs - Date.parse(dueTime) > OVERDUE_MS &&
+      `the backup due at ${dueTime} has not started`,
+  ].filter((text): text is string => Boolean(text));
+}
+
+export function backupWarnings(
+  schedules: readonly BackupSchedule[],
+  restores: readonly BackupRestore[],
+  nowMs: number,
+): string[] {
+  return [
+    ...schedules.flatMap((schedule) =>
+      scheduleWarnings(schedule, nowMs).map((text) => `backup schedule ${schedule.metadata.name}: ${text}`),
+    ),
+    ...restores
+      .filter((restore) => !isFinished(restore))
+      .map(({ metadata, status }) => `restore ${metadata.name} is not finished: ${status?.message ?? 'starting'}`),
+  ];
+}

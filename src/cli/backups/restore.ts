@@ -1,0 +1,67 @@
+/** `skein backup restore`: a claim or a namespace, into the running cluster. */
+import type { Command } from 'commander';
+import { BACKUP_API_VERSION, BACKUPRESTORES, isFinished, type BackupRestore } from '../../api/backups/resources.js';
+import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
+import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
+import type { CliContext } from '../context.js';
+import { CliError, UsageError } from '../failure.js';
+import { printable } from '../printers/printable.js';
+import { follow, scheduleNamed } from './schedules.js';
+
+interface Flags extends ConnectionFlags {
+  readonly as?: string;
+  readonly backup?: string;
+  readonly schedule?: string;
+  readonly wait: boolean;
+}
+
+export function configureRestore(command: Command, context: CliContext): void {
+  command
+    .summary('Restore a namespace or a claim from an off-site backup')
+    .description(
+      'Restore a namespace or one claim into the running cluster. Objects that exist are left as they are. `skein restore` restores a whole cluster.',
+    )
+    .argument('<namespace[/claim]>', 'What to restore')
+    .option('--as <namespace[/claim]>', 'Restore it under this name')
+    .option('--backup <id>', 'Backup to restore from (default: the newest that has all of it)')
+    .option('--schedule <name>', 'Schedule whose target is read (default: the only one)')
+    .option('--no-wait', 'Do not wait for the data');
+  addConnectionOptions(command).action((what: string, flags: Flags) => restore(what, flags, context));
+}
+
+function placeOf(text: string): { readonly namespace: string; readonly claim: string | undefined } {
+  const [namespace = '', claim, ...more] = text.split('/');
+  const errors = [...dns1123Label(namespace), ...(claim === undefined ? [] : dns1123Subdomain(claim))];
+  if (errors.length + more.length > 0) throw new UsageError(`expected NAMESPACE or NAMESPACE/CLAIM, not ${text}`);
+  return { namespace, claim };
+}
+
+async function restore(what: string, flags: Flags, context: CliContext): Promise<void> {
+  const [from, to] = [placeOf(what), placeOf(flags.as ?? what)];
+  if ((from.claim === undefined) !== (to.claim === undefined))
+    throw new UsageError(`--as takes ${from.claim === undefined ? 'a NAMESPACE' : 'NAMESPACE/CLAIM'} here`);
+  const { client } = await connect(flags, context);
+  const { spec } = await scheduleNamed(client, flags.schedule);
+  const created = await client.create<BackupRestore>(BACKUPRESTORES, {
+    apiVersion: BACKUP_API_VERSION,
+    kind: BACKUPRESTORES.kind,
+    metadata: { generateName: `${to.namespace.slice(0, 50)}-` },
+    spec: {
+      target: spec.target,
+      namespace: from.namespace,
+      toNamespace: to.namespace,
+      ...(from.claim && to.claim ? { claim: from.claim, toClaim: to.claim } : {}),
+      ...(flags.backup === undefined ? {} : { backup: flags.backup }),
+    },
+  });
+  context.stdout.write(`restore "${created.metadata.name}" created\n`);
+  if (!flags.wait) return;
+  let shown: string | undefined;
+  const status = await follow(client, context, BACKUPRESTORES, created, (current) => {
+    const { phase, message } = current.status ?? {};
+    if (phase === 'Failed') throw new CliError(printable(message ?? 'the restore failed'));
+    if (message !== undefined && message !== shown) context.stdout.write(`${printable((shown = message))}\n`);
+    return isFinished(current) ? current.status : undefined;
+  });
+  for (const warning of status.warnings ?? []) context.stderr.write(`Warning: ${printable(warning)}\n`);
+}

@@ -1,0 +1,79 @@
+/** Finds BackupSchedules, and follows their runs. */
+import { BACKUP_ANNOTATION, BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
+import { isNotFound } from '../../api/errors.js';
+import type { KubeObject } from '../../api/object.js';
+import type { ResourceRef } from '../../api/resource.js';
+import type { Client } from '../../client/client.js';
+import { isUnreachable } from '../../client/http-connection.js';
+import type { CliContext } from '../context.js';
+import { CliError, UsageError } from '../failure.js';
+import { printable } from '../printers/printable.js';
+
+const POLL_MS = 250;
+/** An agent that restarts is waited for so long. */
+const MAX_UNREACHABLE_MS = 60_000;
+
+export async function allSchedules(client: Client): Promise<readonly BackupSchedule[]> {
+  try {
+    return (await client.list<BackupSchedule>(BACKUPSCHEDULES)).items;
+  } catch (error) {
+    if (isNotFound(error)) return [];
+    throw error;
+  }
+}
+
+/** The one that is named, or the only one. */
+export async function scheduleNamed(client: Client, name: string | undefined): Promise<BackupSchedule> {
+  const found = (await allSchedules(client)).filter(({ metadata }) => name === undefined || metadata.name === name);
+  if (found.length > 1)
+    throw new UsageError(`name one of the schedules: ${found.map(({ metadata }) => metadata.name).join(', ')}`);
+  if (!found[0])
+    throw new CliError(
+      `there is no backup schedule${name ? ` ${name}` : ''}: create one with \`skein backup schedule\``,
+    );
+  return found[0];
+}
+
+/** Reads the object until `judge` returns something. */
+export async function follow<T extends KubeObject, R>(
+  client: Client,
+  { clock }: CliContext,
+  resource: ResourceRef,
+  { metadata }: T,
+  judge: (object: T) => R | undefined,
+): Promise<R> {
+  for (let answeredMs = clock.monotonicMs(); ; await clock.sleep(POLL_MS)) {
+    const object = await client.get<T>(resource, '', metadata.name ?? '').catch((error: unknown) => {
+      if (!isUnreachable(error) || clock.monotonicMs() - answeredMs > MAX_UNREACHABLE_MS) throw error;
+    });
+    if (!object) continue;
+    answeredMs = clock.monotonicMs();
+    const result = judge(object);
+    if (result !== undefined) return result;
+  }
+}
+
+/** Waits for the run that answers `request`, and says how it went. */
+export async function awaitRun(
+  client: Client,
+  context: CliContext,
+  schedule: BackupSchedule,
+  request: string,
+  isTrial: boolean,
+): Promise<void> {
+  const {
+    result,
+    backup,
+    message = '',
+  } = await follow(client, context, BACKUPSCHEDULES, schedule, ({ metadata, status }) => {
+    if (status?.invalid && status.invalid !== schedule.status?.invalid) throw new CliError(status.invalid);
+    const run = isTrial ? status?.lastTrial : status?.lastRun;
+    // Somebody else's request may have replaced this one before it began.
+    const latest = metadata.annotations?.[isTrial ? BACKUP_ANNOTATION.trial : BACKUP_ANNOTATION.run];
+    return run && [request, latest].includes(run.request) && run.result !== 'Running' ? run : undefined;
+  });
+  const what = isTrial ? `trial restore${backup ? ` of ${backup}` : ''}` : `backup ${backup}`;
+  if (result !== 'Succeeded')
+    throw new CliError(`${what} ${result === 'Failed' ? 'failed' : 'is incomplete'}: ${printable(message)}`);
+  context.stdout.write(`${what}: ${printable(message)}\n`);
+}

@@ -1,0 +1,163 @@
+/** One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that fails does not stop the others. */
+import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
+import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
+import { BackupError, BACKUPRESTORES, type BackupRestore, type Part } from '../../../api/backups/resources.js';
+import { isNotFound } from '../../../api/errors.js';
+import { isReady } from '../../../api/readiness.js';
+import { blobsOf, recordOf } from '../../../api/registry/records.js';
+import {
+  CONFIGMAPS,
+  LEASES,
+  NAMESPACES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+} from '../../../api/resource.js';
+import { capacityOf, claimNamesOf, nodesOfVolume, writeLeaseName } from '../../../api/storage/claims.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { Clock } from '../../../base/clock.js';
+import { errorText } from '../../../base/log.js';
+import type { Client } from '../../../client/client.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { BackupActions, OpenTarget } from './actions.js';
+import { hookOf, NAMESPACE_HOOK_SECONDS } from './hooks.js';
+
+export interface BackupRunDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly events: EventRecorder;
+  readonly actions: BackupActions;
+  readonly target: OpenTarget;
+  readonly signal: AbortSignal;
+}
+
+const LAST_HOLDER = 'volumes.skein.dev/last-holder';
+
+export class BackupRun {
+  private readonly volumes: SavedVolume[] = [];
+  private readonly problems: Problem[] = [];
+  /** By pod uid: why its command failed. Each runs once, however many claims the pod has. */
+  private readonly hooks = new Map<string, string | undefined>();
+  private readonly hookMs = new Map<string, number>();
+
+  constructor(
+    private readonly deps: BackupRunDeps,
+    private readonly name: BackupName,
+  ) {}
+
+  async run(withKeys: boolean): Promise<Manifest> {
+    const { target, actions } = this.deps;
+    const hadMajority = actions.hasMajority();
+    const capture = await target.capture(withKeys);
+    if (!hadMajority || !actions.hasMajority())
+      this.problems.push({ message: 'it was taken without a majority of the registered peers, so it may be outdated' });
+    await this.saveClaims(capture.objects);
+    const images = await this.saveImages(capture.objects);
+    const manifest: Manifest = {
+      format: 1,
+      ...this.name,
+      namespaces: objectsOf(capture.objects, NAMESPACES).map(({ metadata }) => metadata.name ?? ''),
+      volumes: this.volumes,
+      ...(images ? { images } : {}),
+      problems: this.problems,
+    };
+    await capture.commit(manifest);
+    return manifest;
+  }
+
+  private async saveClaims(objects: readonly StoredObject[]): Promise<void> {
+    const dataOf = claimClassifier(objectsOf<PersistentVolume>(objects, PERSISTENTVOLUMES));
+    // Not by the claim's own word, which any user could write.
+    const restores = objectsOf<BackupRestore>(objects, BACKUPRESTORES);
+    const awaited = new Set(restores.flatMap(({ status }) => status?.claims ?? []).map(({ uid }) => uid));
+    for (const claim of objectsOf<PersistentVolumeClaim>(objects, PERSISTENTVOLUMECLAIMS)) {
+      const data = dataOf(claim);
+      if (data === 'restoring' && awaited.has(claim.metadata.uid ?? ''))
+        this.report(claim, 'it is still being restored');
+      if (data !== 'saved') continue;
+      await this.saveClaim(claim).catch((error: unknown) => {
+        this.deps.signal.throwIfAborted();
+        this.report(claim, errorText(error));
+      });
+    }
+  }
+
+  private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
+    const { client, target } = this.deps;
+    const { namespace = '', name: claim = '' } = saved.metadata;
+    // The files are still worth having when a command has failed.
+    for (const pod of (await client.list<Pod>(PODS, { namespace })).items) {
+      const failure = claimNamesOf(pod).includes(claim) ? await this.runHookOf(pod) : undefined;
+      if (failure !== undefined) this.report(saved, `the command in pod ${pod.metadata.name} failed: ${failure}`);
+    }
+    const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
+    const node = await this.holderOf(volume);
+    if (!isReady(await client.get<Node>(NODES, '', node))) throw new BackupError(`its node ${node} is not ready`);
+    const job = {
+      namespace,
+      claim,
+      node,
+      volume: volume.spec?.csi?.volumeHandle ?? '',
+      capacityBytes: capacityOf(volume).value,
+    };
+    this.volumes.push({ namespace, claim, node, ...(await target.saveVolume(this.name, job)) });
+  }
+
+  /** Of the machines with a copy, the one that writes to the volume, or did last. */
+  private async holderOf(volume: PersistentVolume): Promise<string> {
+    const lease = await this.deps.client
+      .get<Lease>(LEASES, 'kube-system', writeLeaseName(volume.metadata.name ?? ''))
+      .catch((error: unknown) => {
+        if (!isNotFound(error)) throw error;
+      });
+    return (
+      lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER] || (nodesOfVolume(volume)[0] ?? '')
+    );
+  }
+
+  private async runHookOf(pod: Pod): Promise<string | undefined> {
+    const { clock, actions, signal } = this.deps;
+    const { uid = '', namespace = '' } = pod.metadata;
+    if (this.hooks.has(uid)) return this.hooks.get(uid);
+    const [spentMs, beganMs] = [this.hookMs.get(namespace) ?? 0, clock.monotonicMs()];
+    const leftMs = NAMESPACE_HOOK_SECONDS * 1000 - spentMs;
+    try {
+      const hook = hookOf(pod);
+      if (hook && leftMs <= 0)
+        throw new BackupError(`the namespace has used its ${NAMESPACE_HOOK_SECONDS} s for commands`);
+      if (hook) await actions.runHook({ ...hook, timeoutMs: Math.min(hook.timeoutMs, leftMs) }, signal);
+      this.hooks.set(uid, undefined);
+    } catch (error) {
+      signal.throwIfAborted();
+      this.hooks.set(uid, errorText(error));
+    }
+    this.hookMs.set(namespace, spentMs + clock.monotonicMs() - beganMs);
+    return this.hooks.get(uid);
+  }
+
+  private async saveImages(objects: readonly StoredObject[]): Promise<Part | undefined> {
+    const blobs = blobsOf(objectsOf<ConfigMap>(objects, CONFIGMAPS).map(recordOf));
+    if (blobs.size === 0) return undefined;
+    try {
+      return await this.deps.target.saveImages(this.name, blobs);
+    } catch (error) {
+      this.deps.signal.throwIfAborted();
+      this.problems.push({ message: `the registry's images were not saved: ${errorText(error)}` });
+      return undefined;
+    }
+  }
+
+  /** The reason may name the target, which is not for the namespace's users to see. */
+  private report(claim: PersistentVolumeClaim, message: string): void {
+    this.problems.push({ namespace: claim.metadata.namespace ?? '', claim: claim.metadata.name ?? '', message });
+    const text = `Backup ${this.name.id} of this claim is incomplete; the BackupSchedule ${this.name.schedule} says why`;
+    this.deps.events.event(
+      { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim },
+      'Warning',
+      'BackupIncomplete',
+      text,
+    );
+  }
+}

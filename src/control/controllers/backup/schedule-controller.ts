@@ -1,0 +1,227 @@
+/**
+ * Runs the backups and trial restores of each BackupSchedule, and removes what its retention lets go.
+ *
+ * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a majority creates one, makes
+ * complete backups, or removes anything.
+ */
+import { backupId, listed, problemText, type StoredBackup } from '../../../api/backups/catalog.js';
+import {
+  BackupError,
+  BACKUPRESTORES,
+  BACKUPSCHEDULES,
+  DEFAULT_RETENTION,
+  hasBackupCode,
+  isFinished,
+  type BackupRestore,
+  type BackupSchedule,
+  type BackupScheduleStatus,
+  type Run,
+} from '../../../api/backups/resources.js';
+import { isNotFound } from '../../../api/errors.js';
+import { rfc3339 } from '../../../base/clock.js';
+import { errorText } from '../../../base/log.js';
+import { safeSuffix } from '../../../base/random.js';
+import { Controller, type ReconcileResult } from '../../../client/controller.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Informer } from '../../../client/informer.js';
+import type { ControllerEnvironment } from '../deps.js';
+import type { BackupActions, OpenTarget } from './actions.js';
+import { BackupRun } from './backup-run.js';
+import { expiredBackups, RUN_DEADLINE_MS } from './retention.js';
+import { planSchedule, type RunKind } from './schedule-plan.js';
+import { writeStatus } from './status.js';
+
+export interface ScheduleDeps extends ControllerEnvironment {
+  readonly events: EventRecorder;
+  readonly actions: BackupActions;
+  readonly schedules: Informer<BackupSchedule>;
+}
+
+/** Also how late a step of the clock is noticed. */
+const LOOK_MS = 60_000;
+const BUSY_MS = 1_000;
+const MAX_LISTED = 200;
+const MAX_PROBLEMS_TOLD = 5;
+const FIELD = { backup: 'lastRun', trial: 'lastTrial' } as const;
+const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
+
+type Outcome = Pick<Run, 'result' | 'message' | 'backup'> & { readonly status?: BackupScheduleStatus };
+
+export function scheduleController(deps: ScheduleDeps): Controller {
+  const { client, clock, actions, schedules } = deps;
+  const controller = new Controller(deps, { name: 'backup-schedule', workers: 4, waitFor: [schedules], reconcile });
+  /** By schedule. */
+  const running = new Map<string, { readonly url: string; readonly abort: AbortController }>();
+  schedules.addHandler({
+    onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? ''),
+    onDelete: ({ metadata }) =>
+      running.get(metadata.name ?? '')?.abort.abort(new BackupError('its schedule was deleted')),
+  });
+  const update = (schedule: BackupSchedule, status: BackupScheduleStatus) =>
+    writeStatus(client, BACKUPSCHEDULES, schedule, status);
+
+  async function reconcile(name: string, signal: AbortSignal): Promise<ReconcileResult | void> {
+    try {
+      // Not the informer's: it may lack the status of the run that has just ended.
+      return await step(await client.get<BackupSchedule>(BACKUPSCHEDULES, '', name), signal);
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
+  }
+
+  async function step(schedule: BackupSchedule, signal: AbortSignal): Promise<ReconcileResult | void> {
+    const next = planSchedule(schedule, clock.nowMs());
+    switch (next.type) {
+      case 'invalid':
+        if (schedule.status?.invalid !== next.message)
+          deps.events.event(schedule, 'Warning', 'InvalidSchedule', next.message);
+        return update(schedule, { invalid: next.message, nextTime: undefined });
+      case 'interrupted':
+        return finish(schedule, next.kind, next.run, { result: 'Failed', message: 'it was interrupted' });
+      case 'start':
+        // Pruning excludes all other work on a repository.
+        if ([...running.values()].some(({ url }) => url === schedule.spec.target.url))
+          return { requeueAfterMs: BUSY_MS };
+        return start(schedule, next.kind, next.request, signal);
+      case 'wait': {
+        const nextTime = Number.isFinite(next.backupAtMs) ? rfc3339(next.backupAtMs) : undefined;
+        await update(schedule, { invalid: undefined, nextTime });
+        return { requeueAfterMs: Math.min(LOOK_MS, next.untilMs - clock.nowMs()) };
+      }
+    }
+  }
+
+  async function start(schedule: BackupSchedule, kind: RunKind, request: string | undefined, stopped: AbortSignal) {
+    const { name = '' } = schedule.metadata;
+    const nowMs = clock.nowMs();
+    const backup = kind === 'backup' ? backupId(nowMs, safeSuffix(deps.random)) : schedule.status?.lastGoodBackup;
+    const run: Run = {
+      startTime: rfc3339(nowMs),
+      result: 'Running',
+      failures: schedule.status?.[FIELD[kind]]?.failures ?? 0,
+      ...(backup === undefined ? {} : { backup }),
+      ...(request === undefined ? {} : { request }),
+    };
+    const abort = new AbortController();
+    running.set(name, { url: schedule.spec.target.url, abort });
+    const cancel = clock.timer(RUN_DEADLINE_MS, () => abort.abort(new BackupError('it took longer than a day')));
+    try {
+      await update(schedule, { invalid: undefined, [FIELD[kind]]: run });
+      const work = kind === 'backup' ? backUp : tryRestore;
+      const outcome = await work(schedule, run, AbortSignal.any([stopped, abort.signal])).catch(failed);
+      stopped.throwIfAborted();
+      await finish(schedule, kind, run, outcome);
+    } finally {
+      cancel();
+      running.delete(name);
+    }
+  }
+
+  async function finish(schedule: BackupSchedule, kind: RunKind, run: Run, { status, ...outcome }: Outcome) {
+    const isGood = outcome.result === 'Succeeded';
+    const failures = isGood ? 0 : (run.failures ?? 0) + 1;
+    await update(schedule, {
+      ...status,
+      [FIELD[kind]]: { ...run, ...outcome, endTime: rfc3339(clock.nowMs()), failures },
+    });
+    const text = [outcome.backup ?? run.backup, outcome.message].filter(Boolean).join(': ');
+    deps.events.event(schedule, isGood ? 'Normal' : 'Warning', REASON[kind] + outcome.result, text);
+  }
+
+  async function backUp(schedule: BackupSchedule, run: Run, signal: AbortSignal): Promise<Outcome> {
+    const { metadata, spec } = schedule;
+    const target = await actions.open(spec.target, signal);
+    await ensureRepository(schedule, target);
+    await target.removeStaleLocks();
+    const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name ?? '' };
+    const outcome = await new BackupRun({ ...deps, target, signal }, name)
+      .run(spec.withCA === true)
+      .then(({ problems, volumes, images }): Outcome => {
+        const told = problems.slice(0, MAX_PROBLEMS_TOLD).map(problemText);
+        if (problems.length > told.length) told.push(`and ${problems.length - told.length} more`);
+        if (problems.length > 0) return { result: 'Incomplete', message: told.join('; ') };
+        const message = `saved the objects${images ? ', the images' : ''} and ${volumes.length} volume${volumes.length === 1 ? '' : 's'}`;
+        return { result: 'Succeeded', message, status: { lastGoodBackup: name.id, lastGoodTime: run.startTime } };
+      }, failed);
+    // It is good whatever becomes of the pruning, which may take hours.
+    if (outcome.status) await update(schedule, outcome.status);
+    return { ...outcome, status: await cleanUp(schedule, target, name.id, outcome) };
+  }
+
+  /** Some releases of restic overwrite a repository's key when `init` gets a wrong answer, so it runs only where none was ever seen. */
+  async function ensureRepository(schedule: BackupSchedule, target: OpenTarget): Promise<void> {
+    const { url } = schedule.spec.target;
+    try {
+      await target.list();
+    } catch (error) {
+      if (!hasBackupCode(error, 'ERR_NO_REPOSITORY')) throw error;
+      if (schedule.status?.repository === url)
+        throw new BackupError(
+          'the repository has disappeared from the target: to start a new one, delete the schedule and create it again',
+        );
+      if (!actions.hasMajority())
+        throw new BackupError('a repository is created only with a majority of the registered peers');
+      await target.create();
+    }
+    await update(schedule, { repository: url });
+  }
+
+  async function cleanUp(
+    schedule: BackupSchedule,
+    target: OpenTarget,
+    id: string,
+    { result }: Outcome,
+  ): Promise<BackupScheduleStatus> {
+    const shown = (backups: readonly StoredBackup[]) => ({ backups: listed(backups).slice(0, MAX_LISTED) });
+    let backups: StoredBackup[] | undefined;
+    try {
+      backups = await target.list();
+      const restores = (await client.list<BackupRestore>(BACKUPRESTORES)).items.filter((one) => !isFinished(one));
+      if (!actions.hasMajority()) return shown(backups);
+      const inUse = restores.flatMap(({ spec, status }) => status?.backup ?? spec.backup ?? []);
+      const expired = new Set(
+        expiredBackups(backups, {
+          cluster: actions.clusterId,
+          schedule: schedule.metadata.name ?? '',
+          policy: schedule.spec.retention ?? DEFAULT_RETENTION,
+          nowMs: clock.nowMs(),
+          pinned: new Set(result === 'Failed' ? inUse : [...inUse, id]),
+          failed: result === 'Failed' ? id : undefined,
+        }),
+      );
+      if (expired.size > 0)
+        await target.forget([...expired].flatMap(({ manifest, parts }) => [manifest ?? [], parts].flat()));
+      backups = backups.filter((backup) => !expired.has(backup));
+      // After a failure the target may be full, and holds data that nothing names.
+      const isGood = result === 'Succeeded';
+      if (expired.size > 0 || !isGood || schedule.status?.retentionFailure) await target.prune(isGood);
+      return { ...shown(backups), retentionFailure: undefined };
+    } catch (error) {
+      deps.events.event(schedule, 'Warning', 'RetentionFailed', errorText(error));
+      return { ...(backups && shown(backups)), retentionFailure: errorText(error) };
+    }
+  }
+
+  /** Of the newest complete backup; after a partition, the status may name an older one. */
+  async function tryRestore({ metadata, spec }: BackupSchedule, run: Run, signal: AbortSignal): Promise<Outcome> {
+    if (run.backup === undefined) throw new BackupError('there is no complete backup yet');
+    const target = await actions.open(spec.target, signal);
+    const backup = (await target.list()).find(
+      ({ id, complete, cluster, schedule }) =>
+        complete && (id === run.backup || (cluster === actions.clusterId && schedule === metadata.name)),
+    );
+    if (!backup || backup.id < run.backup)
+      throw new BackupError('the backup is missing from the repository, or a part of it is');
+    const message = await target.tryRestore(backup);
+    const status = {
+      lastGoodTrialTime: run.startTime,
+      lastGoodBackup: backup.id,
+      lastGoodTime: rfc3339(backup.timeMs),
+    };
+    return { result: 'Succeeded', backup: backup.id, message, status };
+  }
+
+  return controller;
+}
+
+const failed = (error: unknown): Outcome => ({ result: 'Failed', message: errorText(error) });

@@ -1,0 +1,84 @@
+/** A volume's files from and to the node that has it. The node sees only its own volume, and nothing of the target. */
+import { once } from 'node:events';
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import { request as httpsRequest, type RequestOptions } from 'node:https';
+import { pipeline } from 'node:stream/promises';
+import { BackupError } from '../../../api/backups/resources.js';
+import type { Bytes } from '../../../host/piped-command.js';
+import { ARCHIVES_PATH } from '../archives/volume-archives.js';
+
+/** How to reach a node's kubelet port; undefined when no address is known. */
+export type KubeletOf = (node: string) => RequestOptions | undefined;
+
+/** Longer than restic retries a target that does not answer, during which nothing flows. */
+const SILENCE_MS = 20 * 60_000;
+const MAX_ANSWER_LENGTH = 500;
+
+export function requestTo(kubeletOf: KubeletOf, node: string, options: RequestOptions): ClientRequest {
+  const server = kubeletOf(node);
+  if (!server) throw new BackupError(`no address is known for node ${node}`);
+  const request = httpsRequest({ ...server, agent: false, timeout: SILENCE_MS, ...options });
+  request.on('timeout', () => request.destroy(new BackupError(`node ${node} does not answer`)));
+  // After the response has begun, its reader sees the failure.
+  return request.on('error', () => undefined);
+}
+
+export const responseTo = async (request: ClientRequest): Promise<IncomingMessage> =>
+  ((await once(request, 'response')) as [IncomingMessage])[0];
+
+async function refusalOf(node: string, response: IncomingMessage): Promise<BackupError> {
+  let text = '';
+  for await (const chunk of response) if ((text += String(chunk)).length > MAX_ANSWER_LENGTH) break;
+  const message = `node ${node} answers ${response.statusCode}: ${text.trim().slice(0, MAX_ANSWER_LENGTH)}`;
+  return new BackupError(message, response.statusCode === 507 ? 'ERR_NO_ROOM' : 'ERR_BACKUP');
+}
+
+export interface VolumePlace {
+  readonly node: string;
+  readonly volume: string;
+}
+
+/** The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`. */
+export async function withArchive<T>(
+  kubeletOf: KubeletOf,
+  { node, volume, maxBytes = Infinity }: VolumePlace & { readonly maxBytes?: number | undefined },
+  signal: AbortSignal,
+  use: (content: Bytes) => Promise<T>,
+): Promise<T> {
+  const request = requestTo(kubeletOf, node, { path: ARCHIVES_PATH + volume, signal });
+  try {
+    const response = await responseTo(request.end());
+    if (response.statusCode !== 200) throw await refusalOf(node, response);
+    return await use(limited(response, maxBytes));
+  } finally {
+    request.destroy();
+  }
+}
+
+async function* limited(content: Bytes, maxBytes: number): Bytes {
+  let bytes = 0;
+  for await (const chunk of content) {
+    if ((bytes += chunk.length) > maxBytes) throw new BackupError('its archive is far larger than the volume');
+    yield chunk;
+  }
+}
+
+/** Resolves when all files are on the node's disk. */
+export async function sendArchive(
+  kubeletOf: KubeletOf,
+  { node, volume }: VolumePlace,
+  signal: AbortSignal,
+  content: Bytes,
+): Promise<void> {
+  const request = requestTo(kubeletOf, node, { method: 'PUT', path: ARCHIVES_PATH + volume, signal });
+  try {
+    const answered = responseTo(request);
+    const sent = pipeline(content, request);
+    const response = await Promise.race([answered, sent.then(() => answered)]);
+    if (response.statusCode !== 204) throw await refusalOf(node, response);
+    // The node may have stopped reading at the archive's end mark.
+    await sent.catch(() => undefined);
+  } finally {
+    request.destroy();
+  }
+}
