@@ -119,9 +119,7 @@ export class Contacts {
     const { move } = protection.spec;
     const phases = [state.phase, (isCurrent && report?.phase) || 'Active'];
     const isAsked = move?.id !== this.request?.id || environment.clock.monotonicMs() - this.askedMs < EAGER_MS;
-    const isSettling = isCurrent
-      ? report?.epoch !== state.epoch || report.phase === state.phase
-      : this.attempts < FIRST_ATTEMPTS;
+    const isSettling = this.attempts < FIRST_ATTEMPTS || (isCurrent && (report?.epoch !== state.epoch || report.phase === state.phase));
     return !isAsked && !isSettling && phases.every((phase) => phase === 'Active' || phase === 'Dormant');
   }
 

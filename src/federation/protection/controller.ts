@@ -159,7 +159,10 @@ export function protectionController(environment: FederationEnvironment, data: P
 
   /** The state goes last, so that an interrupted cleanup is resumed. */
   async function cleanUp(namespace: string, lease: Lease): Promise<ReconcileResult | void> {
-    const { id, peerId, witnessId, phase } = stateIn(lease);
+    const state = stateIn(lease);
+    const { id, peerId, witnessId, phase } = state;
+    // Nobody grants permits any more, and the rest may take longer than they last.
+    if (state.fenced) await writeState(client, namespace, { ...state, fenced: undefined }, lease);
     const third = links.list().find(({ clusterId }) => clusterId === witnessId);
     // If the third site does not answer, it keeps one small record.
     if (third && phase === 'Active')

@@ -18,6 +18,7 @@ import { TAKE_MS } from '../../api/federation/fencing.js';
 import { roleOf, type MoveRequest } from '../../api/federation/protection.js';
 import type { Watched } from '../lease/lease-keeper.js';
 import { outranks, type Operation } from '../lease/register.js';
+import type { ClaimSource } from './data.js';
 import type { Report } from './messages.js';
 import type { State } from './state.js';
 
@@ -117,7 +118,9 @@ function hasLastCopy(facts: Facts): boolean {
   const standby = followingStandby(facts);
   if (!standby || !claims || !bundle || standby.digest !== bundle.digest) return false;
   const snapshots = new Map(standby.readiness?.snapshots);
-  return claims.every(([name, one]) => one.type !== 'copied' || (!!one.final && one.final === snapshots.get(name)));
+  const hasArrived = (name: string, source: ClaimSource) =>
+    source.type === 'copied' && source.final !== undefined && source.final === snapshots.get(name);
+  return claims.every(([name, source]) => source.type === 'unbound' || hasArrived(name, source));
 }
 
 function asHome(facts: Facts): Step {

@@ -104,6 +104,9 @@ describe('the decision of a protection', () => {
         { request, isDone, peer: report({ phase: 'Dormant', digest, readiness: READY }) },
       );
     assert.equal(handingOver('last', 'digest'), 'Dormant 5');
+    const peer = report({ phase: 'Dormant', digest: 'digest', readiness: READY });
+    const claims = [['data', { type: 'uncopied', why: 'its node is down' }]] as const;
+    assert.equal(next({ phase: 'HandingOver', move: 'one', claims }, { request, peer }), 'stay');
     assert.deepEqual(
       [
         handingOver('newer', 'digest'),
