@@ -93,6 +93,9 @@ describe('a protected namespace', function () {
       const { a, b, internet } = world;
       await world.open();
       await world.settleAt(a);
+      for (const peer of b.sim.peers) peer.freeze(60_000);
+      await world.clock.run(75_000);
+      assert.equal(phaseOf(world, b), 'Dormant', 'a standby that was frozen does not take the home for dead');
       internet.cut('a', 'b');
       await world.until('both run', () => world.running(a).length === 3 && world.running(b).length === 3);
       internet.heal();

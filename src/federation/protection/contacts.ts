@@ -18,6 +18,7 @@ import { confirmedState } from './state.js';
 
 export const REPORT_MS = 5_000;
 const WATCH_MS = 2_000;
+const FAILURES_OF_SILENCE = 3;
 /** How long a request keeps both clusters attentive. */
 const EAGER_MS = 15_000;
 /** A cluster that has just started needs a moment to connect, and may have been replaced meanwhile. */
@@ -38,6 +39,7 @@ export class Contacts {
   /** The last request of either cluster, and when it was first seen. */
   private asked: string | undefined;
   private askedMs = -Infinity;
+  private failuresInARow = 0;
   private failure: string | undefined;
   private unenforcing: readonly string[] | undefined;
   /** The epoch in which the standby has answered this controller as a standby. */
@@ -69,6 +71,13 @@ export class Contacts {
         ),
       ),
     ]);
+  }
+
+  /** See `Facts.silentMs`. An agent that was frozen has heard nothing either, so silence counts only once requests have failed too. */
+  silentMs(): number | undefined {
+    const { link, namespace } = this.context;
+    if (!link?.accepted.includes(namespace)) return undefined;
+    return this.failuresInARow < FAILURES_OF_SILENCE ? 0 : link.silentMs();
   }
 
   /** Milliseconds for which pods may run, `UNLIMITED`, or undefined. See `Grant`. */
@@ -119,7 +128,8 @@ export class Contacts {
     const { move } = protection.spec;
     const phases = [state.phase, (isCurrent && report?.phase) || 'Active'];
     const isAsked = move?.id !== this.request?.id || environment.clock.monotonicMs() - this.askedMs < EAGER_MS;
-    const isSettling = this.attempts < FIRST_ATTEMPTS || (isCurrent && (report?.epoch !== state.epoch || report.phase === state.phase));
+    const isSettling =
+      this.attempts < FIRST_ATTEMPTS || (isCurrent && (report?.epoch !== state.epoch || report.phase === state.phase));
     return !isAsked && !isSettling && phases.every((phase) => phase === 'Active' || phase === 'Dormant');
   }
 
@@ -138,6 +148,7 @@ export class Contacts {
     const { link, namespace, state, protection } = this.context;
     try {
       const answer = await link?.request(REPORT_METHOD, { namespace, id: state.id }, { timeoutMs: CALL_TIMEOUT_MS });
+      this.failuresInARow = 0;
       const report = parseReport(answer);
       this.absent = 'absent' in report ? report.absent : undefined;
       this.isCurrent = !('absent' in report) && report.current;
@@ -147,6 +158,7 @@ export class Contacts {
       else if (report.current || report.epoch > (this.report?.epoch ?? 0)) this.report = report;
       if (state.witnessId === undefined && this.isConfirmed()) this.confirmedEpoch = this.report?.epoch ?? 0;
     } catch (error) {
+      this.failuresInARow++;
       this.isCurrent = false;
       this.absent = undefined;
       this.failure = link?.isConnected() ? `fails: ${errorText(error)}` : 'does not answer';

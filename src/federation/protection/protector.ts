@@ -157,7 +157,7 @@ export class Protector implements Context {
   }
 
   private facts(isDone: boolean): Facts {
-    const { contacts, state, link } = this;
+    const { contacts, state } = this;
     const { keeper } = contacts;
     return {
       ownId: this.environment.links.clusterId,
@@ -166,7 +166,7 @@ export class Protector implements Context {
       isEnding: this.protection.metadata.deletionTimestamp !== undefined,
       peer: contacts.report,
       isPeerCurrent: contacts.isCurrent,
-      silentMs: link?.accepted.includes(this.namespace) ? link.silentMs() : undefined,
+      silentMs: contacts.silentMs(),
       registers: { third: keeper.watched('third'), own: keeper.watched('own'), peer: keeper.watched('peer') },
       dataAgeMs: this.dataAgeMs(),
       maxDataAgeMs: (this.protection.spec.maxDataAgeSeconds ?? DEFAULT_MAX_DATA_AGE_SECONDS) * 1000,

@@ -40,10 +40,12 @@ function summary(lines: readonly string[]): string {
 
 function serving({ state, peer, waiting, isPermitted, refused }: StatusFacts): Condition {
   const no = (reason: string, message: string): Condition => ({ type: SERVING, status: 'False', reason, message });
+  const isLeaving = peer?.phase === 'Stopping' || peer?.phase === 'HandingOver';
   if (state.released || (state.phase === 'Dormant' && peer?.phase === 'Starting')) {
     return no('HandedOver', lineOf(waiting ?? 'the other cluster is starting the namespace'));
   }
-  if (state.phase === 'Dormant') return no('Dormant', lineOf(waiting ?? 'the other cluster is the home'));
+  if (state.phase === 'Dormant')
+    return no('Dormant', lineOf(waiting ?? `the other cluster is ${isLeaving ? 'handing over' : 'the home'}`));
   if (state.phase !== 'Active') return no(state.phase, lineOf(waiting ?? 'in progress'));
   if (!isPermitted)
     return no('Fenced', 'pods may not run until the standby or the third site confirms that this cluster is the home');
