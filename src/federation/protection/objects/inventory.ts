@@ -2,6 +2,7 @@
 import { compareText } from '../../../base/text-order.js';
 import { isNotFound } from '../../../api/errors.js';
 import type { Overrides } from '../../../api/federation/protection.js';
+import { IMPORTED_LABEL } from '../../../api/multicluster.js';
 import { controllerOf, type KubeObject } from '../../../api/object.js';
 import * as kinds from '../../../api/resource.js';
 import { groupResourceOf, type ResourceRef } from '../../../api/resource.js';
@@ -89,7 +90,7 @@ export function isFinished({ kind, object }: Item): boolean {
 
 /** Signed, published or imported by one cluster. */
 export function isClusterBound({ kind, object }: Item): boolean {
-  if (kind === kinds.SERVICES && object.metadata.labels?.['skein.dev/imported'] === 'true') return true;
+  if (kind === kinds.SERVICES && object.metadata.labels?.[IMPORTED_LABEL] === 'true') return true;
   if (kind === kinds.SECRETS) return (object as Secret).type === 'kubernetes.io/service-account-token';
   if (kind === kinds.SERVICES) return object.metadata.namespace === 'default' && object.metadata.name === 'kubernetes';
   return kind === kinds.CONFIGMAPS && object.metadata.name === 'kube-root-ca.crt';
