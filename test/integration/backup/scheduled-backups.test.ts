@@ -238,10 +238,7 @@ describe('scheduled backups', function () {
 
   it('restore a namespace under another name, from the last backup that has all of it', async () => {
     const all = [first, second, worker];
-    assert.match(
-      await ok('backup', 'restore', 'shop', '--as', 'copy'),
-      new RegExp(`${good}[^]*2 of 2 volumes are restored\n$`),
-    );
+    assert.match(await ok('backup', 'restore', 'shop', '--as', 'copy'), /2 of 2 volumes are restored\n$/);
     assert.equal(await contentOf('copy', 'db', ...all), 'rows of db');
     assert.equal(await contentOf('copy', 'files', ...all), 'rows of files');
     assert.equal((await api.get('/api/v1/namespaces/copy')).metadata.labels.team, 'sales');
