@@ -56,9 +56,14 @@ export class Cluster {
     await this.lab.down();
   }
 
-  async killAgents(): Promise<void> {
+  /** The next request reads the kubeconfig again. */
+  closeConnections(): void {
     for (const api of this.apis.values()) api.close();
     this.apis.clear();
+  }
+
+  async killAgents(): Promise<void> {
+    this.closeConnections();
     await Promise.all(this.agents.map((agent) => agent.kill()));
   }
 
