@@ -194,9 +194,11 @@ for (const kind of ['S3', 'SFTP']) {
       await rm(folder, { recursive: true });
     });
 
-    it('is told from a missing one, and from a wrong passphrase', async () => {
+    it('is told from a missing one, and from wrong credentials', async () => {
       await assert.rejects(open().list(), { code: 'ERR_NO_REPOSITORY' });
       await open().create();
+      const strangers = { accessKeyId: 'unknown', sshKey: 'not a key' };
+      await assert.rejects(open(undefined, strangers).list(), { code: 'ERR_BACKUP' });
       await assert.rejects(open(undefined, { passphrase: 'another' }).list(), {
         code: 'ERR_BACKUP',
         message: /wrong password/,

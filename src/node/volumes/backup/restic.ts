@@ -69,7 +69,7 @@ export function accessTo(target: TargetPlace, credentials: Credentials): Access 
 
 /** From restic 0.17 on. Earlier releases tell it only in words. */
 const NO_REPOSITORY = 10;
-const NO_CONFIG = /unable to open config file: [^\n]{0,100}(?:does not exist|no such file)/i;
+const NO_CONFIG = /unable to open config file: [^\n]{0,100}(?:specified key|specified bucket|file) does not exist/i;
 const MAX_MESSAGE_LENGTH = 500;
 
 export class Restic {
