@@ -68,15 +68,16 @@ export class ClaimFollower {
     return this.running !== undefined;
   }
 
-  /** Begins a pull if one is due. One to another node is aborted first. */
+  /** Begins a pull if one is due. One to another node is aborted first, and any when the link's grant is withdrawn. */
   pullIfDue(pull: Pull): void {
     const { clock, log } = this.deps;
-    const { node, source } = pull;
+    const { node, source, scope } = pull;
     if (this.running) return this.running.node === node ? undefined : this.running.abort.abort();
     const beganMs = clock.monotonicMs();
     if (beganMs < this.nextMs && source.final === this.finalAsked) return;
     this.finalAsked = source.final;
     const abort = new AbortController();
+    const cancel = clock.interval(RETRY_MS, () => scope.link.accepted.includes(scope.namespace) || abort.abort());
     const done = this.pull(pull, abort.signal)
       .then(() => {
         this.failure = undefined;
@@ -94,7 +95,10 @@ export class ClaimFollower {
         const nowMs = clock.monotonicMs();
         this.nextMs = nowMs + Math.max(RETRY_MS, Math.min(nowMs - this.failure.sinceMs, 60_000) / 4);
       })
-      .finally(() => (this.running = undefined));
+      .finally(() => {
+        cancel();
+        this.running = undefined;
+      });
     this.running = { node, abort, done };
   }
 
