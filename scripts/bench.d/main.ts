@@ -7,6 +7,7 @@ import { deploy } from './deploy.js';
 import { failover } from './failover.js';
 import { growth } from './growth.js';
 import { idle } from './idle.js';
+import { link } from './link.js';
 import { ingresses } from './ingress.js';
 import { kubernetes } from './kubernetes.js';
 import { nodes } from './nodes.js';
@@ -39,6 +40,7 @@ const BENCHES: readonly Bench[] = [
   ingresses,
   rollout,
   idle,
+  link,
   deploy,
   restart,
   writes,
