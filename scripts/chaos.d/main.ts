@@ -4,12 +4,15 @@ import { parseArgs } from 'node:util';
 import { parseDuration } from '../../src/cli/duration.js';
 import { noHostsReason } from '../../test/e2e/harness/lab.js';
 import { Database, ENGINES } from './database.js';
+import { resultText, ROUNDS, runRounds, type Round } from './federation/rounds.js';
+import { BACKENDS } from './federation/shop.js';
 import { FAULT_KINDS, FAULT_TEXTS, type FaultKind } from './plan.js';
 import { ChaosRun } from './run.js';
 import { patientLimits, verdictText } from './verdict.js';
 
 const HELP = `usage: scripts/chaos [--for 10m] [--seed N] [--hosts 3] [--faults kill,cut,…] [--lasts 3s-12s] [--patience N]
                      [--database file] [--sites] [--out FILE]
+       scripts/chaos --federation [--hosts 3] [--faults power,…] [--patience N] [--database postgres] [--out FILE]
 
 Runs a real cluster on hosts of its own (scripts/lab) under faults, while clients write, watch and call a Service through every
 peer, and a database commits rows on a volume with copies; then says what was promised and not kept. Exit code 1 when that is anything.
@@ -25,6 +28,13 @@ ${FAULT_KINDS.map((kind) => `  ${kind.padEnd(8)} ${FAULT_TEXTS[kind]}`).join('\n
   --patience N   multiply the time limits, on a machine that has much else to do (1)
   --database D   file: rows appended to a file; postgres: in PostgreSQL, whose image is made once (file)
   --out FILE     the verdict as JSON too
+
+With --federation there are two clusters of --hosts machines each, a witness and a name server. A site with a database (postgres unless
+told) loses its home, must answer by name from the standby, and is moved back. One round for each of:
+
+${Object.entries(ROUNDS)
+  .map(([round, text]) => `  ${round.padEnd(8)} ${text}`)
+  .join('\n')}
 
 Needs root, Docker Engine and iptables. SKEIN_E2E_LAB names the lab it makes (chaos); logs of agents
 stay where a promise was broken, or in SKEIN_E2E_LOGS.
@@ -44,7 +54,8 @@ const { values } = parseArgs({
     faults: { type: 'string' },
     lasts: { type: 'string' },
     patience: { type: 'string', default: '1' },
-    database: { type: 'string', default: 'file' },
+    database: { type: 'string' },
+    federation: { type: 'boolean', default: false },
     out: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
   },
@@ -58,14 +69,16 @@ const kinds = values.faults?.split(',');
 const lasts = values.lasts?.split('-').map(parseDuration);
 if (forMs === undefined) stopWith(`chaos: --for is not a duration such as 10m: ${values.for}\n`, 2);
 if (!Number.isInteger(seed)) stopWith('chaos: --seed must be a whole number\n', 2);
-if (!(hosts >= 2 && hosts <= 9)) stopWith('chaos: --hosts must be 2 to 9\n', 2);
-const unknown = kinds?.filter((kind) => !FAULT_KINDS.includes(kind as FaultKind)) ?? [];
+const leastHosts = values.federation ? 1 : 2;
+if (!(hosts >= leastHosts && hosts <= 9)) stopWith(`chaos: --hosts must be ${leastHosts} to 9\n`, 2);
+const known: readonly string[] = values.federation ? Object.keys(ROUNDS) : FAULT_KINDS;
+const unknown = kinds?.filter((kind) => !known.includes(kind)) ?? [];
 if (unknown.length > 0) stopWith(`chaos: there is no fault ${unknown.join(', ')}\n\n${HELP}`, 2);
 const [least, most] = lasts ?? [3_000, 12_000];
 if (least === undefined || most === undefined || least > most) stopWith('chaos: --lasts must be such as 3s-12s\n', 2);
 const patience = Number(values.patience);
 if (!(patience > 0)) stopWith('chaos: --patience must be a number greater than 0\n', 2);
-const engine = ENGINES[values.database];
+const engine = ENGINES[values.database ?? (values.federation ? 'postgres' : 'file')];
 if (!engine) stopWith(`chaos: --database must be ${Object.keys(ENGINES).join(' or ')}\n`, 2);
 const reason = noHostsReason();
 if (reason !== undefined) stopWith(`chaos: ${reason}\n`, 2);
@@ -83,6 +96,16 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     log(`${signal}: the run ends early`);
     interrupt.abort();
   });
+}
+
+if (values.federation) {
+  const backend = engine === BACKENDS.file.engine ? BACKENDS.file : BACKENDS.postgres;
+  const rounds = (kinds ?? known) as Round[];
+  const results = await runRounds({ rounds, hosts, backend, patience, log, signal: interrupt.signal }).catch(
+    (error: unknown) => stopWith(`chaos: ${error instanceof Error ? error.stack : String(error)}\n`, 1),
+  );
+  if (values.out !== undefined) writeFileSync(values.out, `${JSON.stringify(results)}\n`);
+  stopWith(`${results.map(resultText).join('\n')}\n`, 0);
 }
 
 const withoutDatabase = Database.reason(engine);

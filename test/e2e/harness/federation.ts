@@ -3,12 +3,17 @@
  * with `{ home: 2, standby: 1 }`, hosts 1 and 2 are `home` and host 3 is `standby`.
  */
 import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Agent } from './agent.js';
 import type { Api } from './api.js';
 import { Cluster } from './cluster.js';
-import { run, type Result, type RunOptions } from './command.js';
+import { must, run, type Result, type RunOptions } from './command.js';
 import { Lab } from './lab.js';
+import { commandLine, MAIN } from './program.js';
 import { dump } from './report.js';
+import { eventually } from './wait.js';
 
 /** One of the clusters. */
 export class Member extends Cluster {
@@ -65,20 +70,30 @@ export class Member extends Cluster {
   }
 }
 
+export interface FederationOptions {
+  /** One more host, which runs `skein link witness`. */
+  readonly witness?: boolean;
+}
+
 export class Federation<Name extends string> {
   readonly lab = new Lab();
   readonly members: Readonly<Record<Name, Member>>;
   private readonly hostCount: number;
 
+  private witness: ChildProcess | undefined;
+
   /** @param sizes machines of each cluster. */
-  constructor(sizes: Readonly<Record<Name, number>>) {
+  constructor(
+    sizes: Readonly<Record<Name, number>>,
+    private readonly options: FederationOptions = {},
+  ) {
     let count = 0;
     const members = Object.entries<number>(sizes).map(([name, size]) => {
       const hosts = Array.from({ length: size }, () => ++count);
       return [name, new Member(this.lab, name, hosts)];
     });
     this.members = Object.fromEntries(members) as Record<Name, Member>;
-    this.hostCount = count;
+    this.hostCount = count + (options.witness ? 1 : 0);
   }
 
   get all(): Member[] {
@@ -89,12 +104,40 @@ export class Federation<Name extends string> {
   async open(sites?: string): Promise<void> {
     await this.lab.up(this.hostCount, ...(sites === undefined ? [] : ['--sites', sites]));
     for (const member of this.all) await member.useHosts(member.hosts);
+    if (this.options.witness) await this.startWitness();
     await Promise.all(this.all.map((member) => member.startAgents()));
   }
 
-  /** No packet passes between `member` and `others` (all the others unless given). This process still reaches everybody. */
-  cut(member: Member, others: readonly Member[] = this.all.filter((one) => one !== member)): Promise<void> {
-    return this.lab.split(member.hosts.join(' '), others.flatMap(({ hosts }) => hosts).join(' '));
+  /** Links two clusters, each under the other's name, and shares the namespaces both ways. */
+  async link(one: Member, other: Member, ...namespaces: readonly string[]): Promise<void> {
+    const share = namespaces.length > 0 ? ['--share', namespaces.join(',')] : [];
+    await other.skein('link', 'add', one.name, await one.skein('link', 'token', other.name, ...share), ...share);
+  }
+
+  /** Links a cluster to the witness, under the name `witness`. */
+  async linkWitness(member: Member): Promise<void> {
+    const { program, args, env } = this.witnessCommand('--token', member.name);
+    const { value: token } = await eventually('the witness runs', 60_000, () => must(program, args, { env }), 1_000);
+    await member.skein('link', 'add', 'witness', token.trim());
+  }
+
+  private witnessCommand(...flags: string[]) {
+    const words = ['link', 'witness', '--data-dir', this.lab.dataDir(this.hostCount), ...flags];
+    return this.lab.commandOn(this.hostCount, commandLine(MAIN, ...words));
+  }
+
+  private async startWitness(): Promise<void> {
+    const log = await open(join(this.all[0]?.logDir ?? '', 'witness.log'), 'a');
+    const { program, args, env } = this.witnessCommand();
+    this.witness = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', log.fd, log.fd] });
+    await log.close();
+  }
+
+  /** No packet passes between `member` and `others` (all other hosts unless given). This process still reaches everybody. */
+  cut(member: Member, others?: readonly Member[]): Promise<void> {
+    const all = Array.from({ length: this.hostCount }, (_, index) => index + 1);
+    const beyond = others?.flatMap(({ hosts }) => hosts) ?? all.filter((host) => !member.hosts.includes(host));
+    return this.lab.split(member.hosts.join(' '), beyond.join(' '));
   }
 
   heal(): Promise<void> {
@@ -107,6 +150,7 @@ export class Federation<Name extends string> {
   }
 
   async close({ keepLogs = false } = {}): Promise<void> {
+    this.witness?.kill('SIGKILL');
     await Promise.all(this.all.map((member) => member.killAgents()));
     await this.lab.down();
     if (!keepLogs) await this.all[0]?.forgetLogs();
@@ -116,9 +160,9 @@ export class Federation<Name extends string> {
 /** Declares set-up and tear-down of several clusters for the enclosing suite. */
 export function useFederation<Name extends string>(
   sizes: Readonly<Record<Name, number>>,
-  { sites }: { readonly sites?: string } = {},
+  { sites, ...options }: FederationOptions & { readonly sites?: string } = {},
 ): Federation<Name> {
-  const federation = new Federation(sizes);
+  const federation = new Federation(sizes, options);
   let failed = false;
   const report = async () => {
     failed = true;
