@@ -1,8 +1,9 @@
-/** A key rotation and the previous release, whose main module `scripts/release-check upgrade` names in SKEIN_PREVIOUS_PROGRAM. */
+/** Key rotations with linked clusters, and with the previous release, whose main module `scripts/release-check upgrade` names in SKEIN_PREVIOUS_PROGRAM. */
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Json } from '../e2e/harness/api.js';
 import { must, run } from '../e2e/harness/command.js';
 import { localAgents, startTogether, type LocalAgent } from '../e2e/harness/local-agent.js';
 import { MAIN } from '../e2e/harness/program.js';
@@ -73,5 +74,63 @@ describe('a key rotation in a cluster from the previous release', function () {
     await late.start(PREVIOUS, '--join', await one.skein(MAIN, 'token', 'create'));
     await late.ready(3);
     assert.equal(atob(await password(late)), 'kept');
+  });
+});
+
+describe('a key rotation in linked clusters', function () {
+  this.timeout(300_000);
+  let home: string;
+  let agents: LocalAgent[] = [];
+  let [here, there] = agents as [LocalAgent, LocalAgent];
+
+  /** Whether the link's record there has the other's present CA and no other. */
+  async function pinsOnly(at: LocalAgent, other: LocalAgent): Promise<boolean> {
+    const { items } = JSON.parse(
+      await must('kubectl', ['--kubeconfig', at.kubeconfig, 'get', 'secrets', '-A', '-ojson']),
+    );
+    const records = items.flatMap(({ data = {} }: Json) => Object.values<string>(data).map((text) => atob(text)));
+    const ca = await readFile(join(other.dataDir, 'pki/ca.pem'), 'utf8');
+    return records.some(
+      (text: string) => text.includes('"remote"') && JSON.parse(text).remote?.ca.trim() === ca.trim(),
+    );
+  }
+  const isConnected = async (at: LocalAgent) =>
+    JSON.parse(await at.skein(MAIN, 'link', 'list', '-o', 'json')).items[0].connected === true;
+  const linked = () =>
+    eventually(
+      'the link',
+      120_000,
+      async () => {
+        const facts = [pinsOnly(here, there), pinsOnly(there, here), isConnected(here), isConnected(there)];
+        return (await Promise.all(facts)).every(Boolean);
+      },
+      1_000,
+    );
+
+  before(async () => {
+    home = await mkdtemp(join(tmpdir(), 'skein-linked-rotation-'));
+    agents = await localAgents(2, home, 'site');
+    [here, there] = agents as [LocalAgent, LocalAgent];
+    await Promise.all(agents.map((agent) => startTogether(MAIN, [agent])));
+    await here.skein(MAIN, 'link', 'add', 'there', await there.skein(MAIN, 'link', 'token', 'here'));
+    await linked();
+  });
+  after(async function () {
+    const failed = this.test?.parent?.tests.some((test) => test.isFailed());
+    if (failed) for (const agent of agents) dump(`--- ${agent.name}\n${await agent.lastLines(30)}`);
+    await Promise.all(agents.map((agent) => agent.kill()));
+    await rm(home, { recursive: true, force: true });
+  });
+
+  it('keeps the link when both rotate at once', async () => {
+    await Promise.all(agents.map((agent) => agent.skein(MAIN, ...ROTATE)));
+    await linked();
+  });
+
+  it('keeps the link to a cluster that was down meanwhile', async () => {
+    await there.kill();
+    await here.skein(MAIN, ...ROTATE);
+    await there.start(MAIN);
+    await linked();
   });
 });
