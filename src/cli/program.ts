@@ -54,6 +54,8 @@ const COMMANDS: readonly Entry[] = [
     summary: 'Make container images available to every node',
     load: () => import('./commands/image.js'),
   },
+  { name: 'up', summary: 'Deploy a Compose project', load: () => import('./commands/up.js') },
+  { name: 'down', summary: 'Remove a Compose project', load: () => import('./commands/down.js') },
   { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
   { name: 'get', summary: 'Show objects', load: () => import('./commands/get.js') },
   { name: 'describe', summary: 'Show one or more objects in detail', load: () => import('./commands/describe.js') },

@@ -71,7 +71,7 @@ function find(labels: readonly string[], zone: ZoneIndex, options: ZoneOptions):
   if (labels.length === 1 && root === 'dns-version') return { addresses: [], text: '1.1.0' };
   if (root === 'dns') return findServer(labels, options);
   if (root === 'pod') return findPod(labels.slice(0, -1), zone);
-  if (root === 'svc') return findInServices(labels.slice(0, -1), zone, options);
+  if (root === 'svc') return findInServices(labels.slice(0, -1), zone, options) ?? findAlias(labels.slice(0, -1), zone);
   return undefined;
 }
 
@@ -107,6 +107,12 @@ function findInServices(labels: readonly string[], zone: ZoneIndex, options: Zon
   // The specification wants a headless Service without ready endpoints not to exist.
   if (service.headless && endpoints.length === 0) return undefined;
   return findBelow(labels.slice(0, -2), service, endpoints, options);
+}
+
+/** An alias has the cluster IPs of all Services that claim it. */
+function findAlias(labels: readonly string[], zone: ZoneIndex): Found | undefined {
+  const services = zone.servicesAliased(labels.at(-1) ?? '', labels.slice(0, -1).join('.'));
+  return services.length > 0 ? { addresses: services.flatMap(({ clusterIPs }) => clusterIPs) } : undefined;
 }
 
 function findBelow(

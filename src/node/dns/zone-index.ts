@@ -3,6 +3,7 @@ import { isPort, parseAddress } from '../../base/ip-address.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import { IMPORT_NAME_LABEL, IMPORTED_LABEL } from '../../api/multicluster.js';
+import { dnsAliasesOf } from '../../api/docker-annotations.js';
 import { keyOf } from '../../api/object.js';
 
 export interface NamedPort {
@@ -17,6 +18,8 @@ export interface ServiceRecord {
   readonly headless: boolean;
   readonly clusterIPs: readonly string[];
   readonly externalName: string | undefined;
+  /** Further names in its namespace. */
+  readonly aliases: readonly string[];
   readonly ports: readonly NamedPort[];
   /** The name of the ServiceImport whose address this Service holds. */
   readonly imported: string | undefined;
@@ -44,6 +47,7 @@ function serviceRecord({ metadata, spec }: Service): ServiceRecord {
     headless: !external && ips.includes('None'),
     clusterIPs: external ? [] : ips.flatMap((ip) => parseAddress(ip) ?? []),
     externalName: external ? spec.externalName?.replace(/\.$/, '') : undefined,
+    aliases: dnsAliasesOf(metadata),
     ports: (spec?.ports ?? [])
       .filter(({ port }) => isPort(port))
       .map(({ name = '', protocol = 'TCP', port }) => ({ name, protocol, port })),
@@ -70,6 +74,7 @@ export class ZoneIndex {
   private readonly endpoints = new Map<string, Map<string, readonly EndpointRecord[]>>();
   private readonly serviceOfSlice = new Map<string, string>();
   private readonly byClusterIp = new Map<string, Set<string>>();
+  private readonly byAlias = new Map<string, Set<string>>();
   private readonly byEndpointIp = new Map<string, Set<string>>();
   /** Namespace to the keys of its Services that stand for imports. */
   private readonly imports = new Map<string, Set<string>>();
@@ -89,6 +94,10 @@ export class ZoneIndex {
 
   service(namespace: string, name: string): ServiceRecord | undefined {
     return this.services.get(`${namespace}/${name}`);
+  }
+
+  servicesAliased(namespace: string, alias: string): ServiceRecord[] {
+    return [...(this.byAlias.get(`${namespace}/${alias}`) ?? [])].flatMap((key) => this.services.get(key) ?? []);
   }
 
   hasNamespace(namespace: string): boolean {
@@ -131,6 +140,7 @@ export class ZoneIndex {
     this.namespaces.set(record.namespace, (this.namespaces.get(record.namespace) ?? 0) + 1);
     for (const ip of record.clusterIPs) addTo(this.byClusterIp, ip, key);
     if (record.imported !== undefined) addTo(this.imports, record.namespace, key);
+    for (const alias of record.aliases) addTo(this.byAlias, `${record.namespace}/${alias}`, key);
   }
 
   removeService(service: Service): void {
@@ -143,6 +153,7 @@ export class ZoneIndex {
     else this.namespaces.delete(record.namespace);
     for (const ip of record.clusterIPs) removeFrom(this.byClusterIp, ip, key);
     removeFrom(this.imports, record.namespace, key);
+    for (const alias of record.aliases) removeFrom(this.byAlias, `${record.namespace}/${alias}`, key);
   }
 
   setSlice(slice: EndpointSlice): void {

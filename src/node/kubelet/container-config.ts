@@ -1,5 +1,6 @@
 /** From a container's spec to what the runtime is asked to create. */
 import { join } from 'node:path';
+import { annotatedList, FILLED_VOLUMES, IMAGE_USER } from '../../api/docker-annotations.js';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
@@ -39,7 +40,9 @@ export async function containerConfig(context: ConfigContext): Promise<Container
   const { pod, start, image } = context;
   const { spec } = start;
   const own = spec.securityContext ?? {};
-  verifyNonRoot(pod, spec, image);
+  const namedUser = pod.metadata.annotations?.[IMAGE_USER] || undefined;
+  const identity = { user: namedUser ?? image.user };
+  verifyNonRoot(pod, spec, identity);
   const env = await environmentOf(pod, spec, context.objects, context.facts, context.volumes);
   const mountedImages = Array.from(context.imageVolumes?.values() ?? [], ({ id }) => id);
   const message = await messageFile(context);
@@ -58,7 +61,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     env,
     mounts: [...(await mountsOf(context, env)), message.mount],
     resources: containerResources(pod, spec, context.memoryCapacityBytes),
-    user: userOf(pod, spec, image),
+    user: userOf(pod, spec, identity) ?? namedUser,
     groups: fsGroup === undefined ? groups : [...new Set([...groups, fsGroup])],
     strictGroups: pod.spec?.securityContext?.supplementalGroupsPolicy === 'Strict',
     unmaskedProc: own.procMount === 'Unmasked' && pod.spec?.hostUsers === false,
@@ -125,6 +128,7 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
         (mount.recursiveReadOnly === 'IfPossible' && context.recursiveReadOnly === true),
       relabel: volume.path.includes(`/${context.pod.metadata.uid}/`),
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
+      ...(!volume.readOnly && isFilled(context.pod, mount.name) ? { fromImage: true } : {}),
     });
   }
   for (const { name, devicePath } of context.start.spec.volumeDevices ?? []) {
@@ -144,6 +148,13 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
     });
   }
   return mounts;
+}
+
+/** Never a path of the machine. In a user namespace the image's owners are not those of the volume. */
+function isFilled({ metadata, spec }: Pod, name: string): boolean {
+  if (spec?.hostUsers === false || !annotatedList(metadata, FILLED_VOLUMES).includes(name)) return false;
+  const volume = spec?.volumes?.find((one) => one.name === name);
+  return (volume?.persistentVolumeClaim ?? volume?.emptyDir) !== undefined;
 }
 
 const subPathOf = ({ subPath = '', subPathExpr }: VolumeMount, env: Environment): string =>

@@ -1,6 +1,7 @@
 /** What a pod sees of names: its hostname, `/etc/hosts` and resolver settings, as the kubelet makes them. */
 import { parseAddress, quoted } from '../../base/ip-address.js';
 import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../base/resolver-files.js';
+import { dnsAliasesOf } from '../../api/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface DnsSettings {
@@ -91,6 +92,7 @@ export function hostsFile(
   domain: string,
   nodeHosts: string,
 ): string {
+  const names = [...(domain ? [`${hostname}.${domain}`] : []), hostname, ...dnsAliasesOf(pod.metadata)];
   const lines = pod.spec?.hostNetwork
     ? ['# Kubernetes-managed hosts file (host network).', nodeHosts.trimEnd()]
     : [
@@ -101,7 +103,7 @@ export function hostsFile(
         'fe00::0\tip6-mcastprefix',
         'fe00::1\tip6-allnodes',
         'fe00::2\tip6-allrouters',
-        ...ips.flatMap((ip) => hostsEntry(ip, domain ? [`${hostname}.${domain}`, hostname] : [hostname])),
+        ...ips.flatMap((ip) => hostsEntry(ip, names)),
       ];
   const aliases = pod.spec?.hostAliases ?? [];
   if (aliases.length > 0) {

@@ -26,6 +26,7 @@ export interface EndpointState {
 export interface Candidate extends EndpointState {
   readonly ready: boolean;
   readonly servingTerminating: boolean;
+  readonly terminating?: boolean;
   readonly hints?: EndpointHints | undefined;
 }
 
@@ -85,6 +86,7 @@ export function candidatesOf(
           local,
           ready,
           servingTerminating: serving && terminating,
+          terminating,
           hints: endpoint.hints,
         });
     }

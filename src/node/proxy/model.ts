@@ -16,11 +16,20 @@ import {
   type IpFamily,
   type IpNetwork,
 } from '../../base/ip-address.js';
+import { ALL_PORTS } from '../../api/docker-annotations.js';
 import { keyOf } from '../../api/object.js';
 import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service, ServicePort } from '../../api/types/core-v1.js';
-import { candidatesOf, choose, isNodeLoopback, nearest, type EndpointState, type Report } from './endpoints.js';
+import {
+  candidatesOf,
+  choose,
+  isNodeLoopback,
+  nearest,
+  type Candidate,
+  type EndpointState,
+  type Report,
+} from './endpoints.js';
 import { SERVED_BY_AGENTS } from './dns-heartbeat.js';
 
 export type { EndpointState };
@@ -34,6 +43,7 @@ export interface ServicePortState {
   readonly name: string;
   readonly protocol: Protocol;
   readonly clusterIp: IpAddress;
+  /** {@link ANY_PORT} for the ports that the Service does not list; its endpoints have it too, and UDP then stands for all but TCP. */
   readonly port: number;
   /** 0 without. */
   readonly nodePort: number;
@@ -78,6 +88,8 @@ export interface ProxyState {
   readonly hostPorts: readonly HostPortState[];
   readonly healthChecks?: readonly HealthCheck[];
 }
+
+export const ANY_PORT = 0;
 
 const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 const FALLBACKS = 3;
@@ -190,11 +202,13 @@ export function servicePorts(
     );
     return [];
   }
-  return ports.map((port) => {
-    const candidates = candidatesOf(port, slices, nodeName, family, report).filter(({ ip }) => {
+  const candidatesFor = (port: ServicePort) =>
+    candidatesOf(port, slices, nodeName, family, report).filter(({ ip }) => {
       if (isNodeLoopback(ip)) report(`the endpoint ${ip} is a loopback address and is ignored`);
       return !isNodeLoopback(ip);
     });
+  const listed = ports.map((port): ServicePortState => {
+    const candidates = candidatesFor(port);
     const cluster = choose(nearest(candidates, nodeName, zone));
     const local = internalLocal || externalLocal ? choose(candidates.filter((endpoint) => endpoint.local)) : [];
     return {
@@ -215,6 +229,33 @@ export function servicePorts(
       ...(byAgents && local.length > 0 && cluster.length > local.length ? { fallbacks: neighbours(cluster) } : {}),
     };
   });
+  const [first] = ports;
+  if (!first || internalLocal || service.metadata.annotations?.[ALL_PORTS] !== 'true') return listed;
+  return [...listed, ...otherPorts(name, clusterIp, candidatesFor(first))];
+}
+
+/** Their rules follow those of the listed ports, so they also take what these cannot serve while no pod is ready. */
+function otherPorts(service: string, clusterIp: IpAddress, candidates: readonly Candidate[]): ServicePortState[] {
+  const serving = choose(candidates);
+  const chosen = serving.length > 0 ? serving : candidates.filter(({ terminating }) => !terminating);
+  const cluster = [...new Map(chosen.map(({ ip, local }) => [ip, { ip, port: ANY_PORT, local }])).values()];
+  return (['TCP', 'UDP'] as const).map((protocol) => ({
+    // No port's name has a dot.
+    name: `${service}:any.port`,
+    protocol,
+    clusterIp,
+    port: ANY_PORT,
+    nodePort: 0,
+    externalIps: [],
+    loadBalancerIps: [],
+    sourceRanges: [],
+    affinitySeconds: 0,
+    externalLocal: false,
+    internalLocal: false,
+    cluster,
+    local: [],
+    anyEndpoint: cluster.length > 0,
+  }));
 }
 
 /** Terminating endpoints do not count, so that a load balancer stops sending while they still serve. */

@@ -16,7 +16,14 @@
 import { createHash } from 'node:crypto';
 import { hostNetwork, ipFamilyOf, requireNetwork, type IpAddress } from '../../base/ip-address.js';
 import { ipt, iptablesComment as comment, type Iptables } from '../../host/network-languages.js';
-import type { EndpointState, HostPortState, Protocol, ProxyState, ServicePortState } from './model.js';
+import {
+  ANY_PORT,
+  type EndpointState,
+  type HostPortState,
+  type Protocol,
+  type ProxyState,
+  type ServicePortState,
+} from './model.js';
 import { WHILE_AGENT_ALIVE } from './dns-heartbeat.js';
 
 export interface RenderOptions {
@@ -63,8 +70,9 @@ const portKey = ({ name, protocol }: ServicePortState) => `${name}/${protocol.to
 const PROTOCOLS: Readonly<Record<Protocol, Iptables>> = { TCP: ipt`tcp`, UDP: ipt`udp`, SCTP: ipt`sctp` };
 const NOTHING = ipt``;
 const socket = (ip: IpAddress, port: number) => (ipFamilyOf(ip) === 'IPv6' ? ipt`[${ip}]:${port}` : ipt`${ip}:${port}`);
+const anyPort = (protocol: Protocol) => (protocol === 'TCP' ? ipt`-p tcp` : ipt`! -p tcp`);
 const match = (protocol: Protocol, port: number) =>
-  ipt`-m ${PROTOCOLS[protocol]} -p ${PROTOCOLS[protocol]} --dport ${port}`;
+  port === ANY_PORT ? anyPort(protocol) : ipt`-m ${PROTOCOLS[protocol]} -p ${PROTOCOLS[protocol]} --dport ${port}`;
 
 interface ChainNames {
   readonly service: Iptables;
@@ -224,7 +232,9 @@ function endpointRules(port: ServicePortState, at: EndpointState): Iptables[] {
   return [
     // Hairpin: a pod that reaches itself must see another source than its own.
     ipt`${note} -s ${hostNetwork(at.ip)} -j KUBE-MARK-MASQ`,
-    ipt`${note}${recent} -m ${protocol} -p ${protocol} -j DNAT --to-destination ${socket(at.ip, at.port)}`,
+    at.port === ANY_PORT
+      ? ipt`${note} -j DNAT --to-destination ${at.ip}`
+      : ipt`${note}${recent} -m ${protocol} -p ${protocol} -j DNAT --to-destination ${socket(at.ip, at.port)}`,
   ];
 }
 

@@ -79,6 +79,8 @@ export interface Mount {
   readonly propagation: 'private' | 'rslave' | 'rshared';
   /** A device, which the container may use as such. */
   readonly isDevice?: boolean;
+  /** While it is empty, it gets the image's files at `containerPath` before the container starts. Docker and containerd only. */
+  readonly fromImage?: boolean;
   /** An image on this node is mounted, read-only, instead of `hostPath`. Needs {@link RuntimeFeatures.imageVolumes}. */
   readonly image?: { readonly id: string; readonly subPath: string };
 }

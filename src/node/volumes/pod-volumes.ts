@@ -8,6 +8,7 @@ import { chmod, chown, lstat, mkdir, open, readdir, readFile } from 'node:fs/pro
 import { dirname, join, normalize } from 'node:path';
 import { runOrThrow } from '../../host/command.js';
 import { launchedCommand } from '../../host/launcher.js';
+import { annotatedList, COPIED_VOLUMES } from '../../api/docker-annotations.js';
 import { parseQuantity } from '../../api/quantity.js';
 import type { Pod, Volume } from '../../api/types/core-v1.js';
 import { writePayload, writeWithMode } from './atomic-writer.js';
@@ -228,6 +229,15 @@ export class PodVolumes implements PodFiles {
       return { path, readOnly: false };
     }
     const { objects, tokens } = this.deps;
+    if (volume.projected && annotatedList(pod.metadata, COPIED_VOLUMES).includes(name)) {
+      const { copyOnce } = await import('./copied-volume.js');
+      // Not at `path`: the annotation can be removed, and nothing may then write to a directory that a container has changed.
+      const copy = join(path, '../..', `kubernetes.io~${PLUGIN.emptyDir}`, name);
+      await copyOnce(copy, pod, () =>
+        payloadOf(volume, { pod, objects, facts, tokens, present: async () => undefined }),
+      );
+      return { path: copy, readOnly: false };
+    }
     const present = (file: string) => readFile(join(path, normalize(`/${file}`)), 'utf8').catch(() => undefined);
     const payload = await payloadOf(volume, { pod, objects, facts, tokens, present });
     const made = await mkdir(path, { recursive: true, mode: 0o755 });

@@ -40,6 +40,8 @@ Commands:
   unprotect       End the protection of a namespace
   move            Move a protected namespace to the other cluster
   image           Make container images available to every node
+  up              Deploy a Compose project
+  down            Remove a Compose project
   apply           Create or update objects from manifests
   get             Show objects
   describe        Show one or more objects in detail

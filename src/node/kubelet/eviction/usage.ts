@@ -1,4 +1,5 @@
 /** What the pods of a node use of it, and what they asked for: the ground on which evictions are decided. */
+import { annotatedList, COPIED_VOLUMES } from '../../../api/docker-annotations.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { podRequests } from '../../../api/quota/pod-resources.js';
@@ -31,10 +32,11 @@ export function requested({ spec }: Pod, resource: 'memory' | 'ephemeral-storage
   return podRequests(spec).get(resource)?.value ?? 0;
 }
 
-/** Volumes whose content counts as the pod's: `emptyDir` on disk. */
+/** Volumes whose content counts as the pod's: `emptyDir` on disk, and the writable copies that are kept beside them. */
 export function diskVolumes(pod: Pod): string[] {
-  return (pod.spec?.volumes ?? []).flatMap(({ name, emptyDir }) =>
-    emptyDir && (emptyDir.medium ?? '') === '' ? [name] : [],
+  const copied = annotatedList(pod.metadata, COPIED_VOLUMES);
+  return (pod.spec?.volumes ?? []).flatMap(({ name, emptyDir, projected }) =>
+    (emptyDir && (emptyDir.medium ?? '') === '') || (projected && copied.includes(name)) ? [name] : [],
   );
 }
 

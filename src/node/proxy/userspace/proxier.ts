@@ -10,7 +10,7 @@ import type { Command } from '../../../host/command.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { requireAddress, type IpAddress } from '../../../base/ip-address.js';
-import type { EndpointState, ProxyState, ServicePortState } from '../model.js';
+import { ANY_PORT, type EndpointState, type ProxyState, type ServicePortState } from '../model.js';
 import type { Proxier } from '../proxier.js';
 import { Balancer } from './balancer.js';
 import { listenTcp, listenUdp, type Listener, type ListenerDeps } from './listener.js';
@@ -143,7 +143,7 @@ export class UserspaceProxier implements Proxier {
 function entries(state: ProxyState): ReadonlyMap<string, Entry> {
   const wanted = new Map<string, Entry>();
   for (const port of state.services) {
-    if (port.protocol === 'SCTP') continue;
+    if (port.protocol === 'SCTP' || port.port === ANY_PORT) continue;
     const add = (address: IpAddress, listenPort: number, external: boolean) => {
       wanted.set(`${port.protocol} ${address}:${listenPort}`, { port, external, address, listenPort });
     };

@@ -22,6 +22,8 @@ export interface ContainerMetadata {
   readonly annotations: Readonly<Record<string, string>>;
   /** Its image declares volumes, which are filled before it starts. */
   readonly hasVolumes?: boolean;
+  /** Volumes of the pod that get the image's files if they are empty. */
+  readonly filled?: readonly { readonly hostPath: string; readonly containerPath: string }[];
   /** The host's ID for root of the pod's user namespace; absent without one. */
   readonly firstId?: number | undefined;
   /** It is in a cgroup of its pod. */

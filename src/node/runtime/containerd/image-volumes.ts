@@ -38,15 +38,33 @@ export async function createVolumes(folder: string, paths: readonly string[], ow
   );
 }
 
-/** Copies the image's files into the volumes. `pid` is the container's process, which has been created and not yet started. */
-export async function fillVolumes(command: Command, folder: string, id: string, pid: number): Promise<void> {
-  const paths = JSON.parse(await readFile(join(folder, LIST), 'utf8')) as readonly string[];
+/** `pid` is the container's process, which has been created and not yet started. */
+async function rootfsOf(id: string, pid: number): Promise<string> {
   // The process' parent is containerd's shim. It works in a bundle beside this container's, and sees the root file system without the volumes.
   const shim = /^PPid:\s+(\d+)/m.exec(await readFile(`/proc/${pid}/status`, 'utf8'))?.[1];
   const rootfs = `/proc/${shim}/cwd/../${id}/rootfs`;
   if (!(await findInRootfs([rootfs], '/'))) {
     throw new RuntimeError('ERR_RUN_CONTAINER', "cannot fill the image's volumes: the root file system was not found");
   }
+  return rootfs;
+}
+
+type FilledMount = Pick<Mount, 'hostPath' | 'containerPath'>;
+
+/** Copies the image's files into those volumes of the pod that are empty. */
+export async function fillMounts(mounts: readonly FilledMount[], id: string, pid: number): Promise<void> {
+  const { fillVolume, needsFilling } = await import('../volume-filler.js');
+  for (const { hostPath, containerPath } of mounts) {
+    if (!(await needsFilling(hostPath))) continue;
+    const source = await findInRootfs([await rootfsOf(id, pid)], containerPath);
+    if (source?.stats.isDirectory()) await fillVolume(source.path, hostPath);
+  }
+}
+
+/** Copies the image's files into its own volumes. */
+export async function fillVolumes(command: Command, folder: string, id: string, pid: number): Promise<void> {
+  const paths = JSON.parse(await readFile(join(folder, LIST), 'utf8')) as readonly string[];
+  const rootfs = await rootfsOf(id, pid);
   for (const [index, path] of paths.entries()) {
     const source = await findInRootfs([rootfs], path);
     if (!source?.stats.isDirectory()) continue;

@@ -26,7 +26,7 @@ import { withDevices } from './device-edits.js';
 import { devicesAt } from './devices.js';
 import { makeFifos } from './fifos.js';
 import { handlerRuntime, podAnnotations } from './handlers.js';
-import { createVolumes, fillVolumes, volumePaths } from './image-volumes.js';
+import { createVolumes, fillMounts, fillVolumes, volumePaths } from './image-volumes.js';
 import type { ContainerdImages } from './images.js';
 import { ownPlatform } from './manifests.js';
 import { MountPlans } from './mount-plans.js';
@@ -192,6 +192,9 @@ export class Launcher {
       );
       const devices = [...(config.privileged ? await devicesAt('/dev', '/dev') : []), ...found.flat()];
       const volumes = await createVolumes(folder, volumePaths(image.config, config.mounts), place.firstId);
+      const filled = config.mounts.flatMap(({ fromImage, hostPath, containerPath }) =>
+        fromImage ? [{ hostPath, containerPath }] : [],
+      );
       const host = await this.hostFor(config);
       if (config.resources.memoryLimitBytes > 0 && !host.memoryCgroup) warn?.(NO_MEMORY_CGROUP);
       const staged = await this.plans.make(id, hostMounts(config, place), place.firstId !== undefined);
@@ -209,6 +212,7 @@ export class Launcher {
         annotations,
         container: { ...container, user },
         hasVolumes: volumes.length > 0,
+        ...(filled.length > 0 ? { filled } : {}),
         firstId: place.firstId,
         ...(staged.length > 0 ? { staged } : {}),
       };
@@ -249,6 +253,7 @@ export class Launcher {
       await chownStreams(pid, facts.firstId + (facts.container.user?.uid ?? 0));
     }
     if (facts.hasVolumes) await fillVolumes(this.deps.command, this.deps.containers.records.folderOf(id), id, pid);
+    if (facts.filled) await fillMounts(facts.filled, id, pid);
     return pid;
   }
 

@@ -257,6 +257,9 @@ export class DockerRuntime implements Runtime {
 
   async createContainer(wanted: ContainerConfig, warn?: Warn): Promise<string> {
     const config = wanted.strictGroups ? await this.withStrictUser(wanted) : wanted;
+    if (config.mounts.some(({ fromImage }) => fromImage)) {
+      await (await import('./filled-volumes.js')).fillVolumes(this.engine, config);
+    }
     if (!this.mountsLayers || !config.mounts.some(({ image }) => image)) return this.create(config, warn);
     return this.imageVolumes.create(config, this.engineFeatures.directory ?? '', (staged) => this.create(staged, warn));
   }

@@ -1,0 +1,54 @@
+/** `skein down`: deletes what `skein up` created for a project. The namespace stays, since others may have put things into it. */
+import type { Command } from 'commander';
+import { identityOf } from '../../compose/translate/translate.js';
+import { isData } from '../compose/changes.js';
+import { isClaim, isWorkload, ProjectClient } from '../compose/project-client.js';
+import { addProjectOptions, loadProject, namespaceOf, type ProjectFlags } from '../compose/project.js';
+import { addConnectionOptions, connect } from '../connection.js';
+import type { CliContext } from '../context.js';
+import { parseDuration } from '../duration.js';
+import { UsageError } from '../failure.js';
+
+interface Flags extends ProjectFlags {
+  readonly volumes?: true;
+  readonly timeout: string;
+}
+
+export function configure(command: Command, context: CliContext): void {
+  addProjectOptions(command)
+    .description(
+      'Remove a Compose project. Its volumes are kept unless --volumes is given. With -p, no file is needed.',
+    )
+    .option('-v, --volumes', "Also delete the project's volumes and their data")
+    .option('--timeout <duration>', 'How long pods may take to stop', '5m');
+  addConnectionOptions(command).action((flags: Flags) => down(flags, context));
+}
+
+async function down(flags: Flags, context: CliContext): Promise<void> {
+  const timeoutMs = parseDuration(flags.timeout);
+  if (!timeoutMs) throw new UsageError(`--timeout: "${flags.timeout}" is not a duration such as 90s`);
+  const name = flags.projectName ?? loadProject(flags, context, () => undefined).name;
+  const namespace = namespaceOf(flags, name);
+  const client = new ProjectClient((await connect(flags, context)).client, context.clock, name, namespace);
+  const objects = await client.objects();
+  if (objects.length === 0) {
+    context.stderr.write(`The namespace ${namespace} has nothing of the project ${name}.\n`);
+    return;
+  }
+  const claims = objects.filter(isClaim);
+  // Pods keep their names and files until they have stopped.
+  const groups = [
+    objects.filter(isWorkload),
+    objects.filter((one) => !isWorkload(one) && !isClaim(one)),
+    flags.volumes ? claims : [],
+  ];
+  for (const group of groups) {
+    await client.remove(group, timeoutMs);
+    for (const object of group.filter((one) => !isData(one))) context.stdout.write(`${identityOf(object)} deleted\n`);
+  }
+  if (!flags.volumes && claims.length > 0) {
+    context.stdout.write(
+      `Volumes kept: ${claims.map(({ metadata }) => metadata.name).join(', ')}. Delete them with skein down --volumes.\n`,
+    );
+  }
+}

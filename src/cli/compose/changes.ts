@@ -1,0 +1,156 @@
+/** What `up` would change, as the server says after a dry run of every object. */
+import { isRecord } from '../../base/is-record.js';
+import { sameJson } from '../../base/same-json.js';
+import type { KubeObject } from '../../api/object.js';
+import { parseQuantity } from '../../api/quantity.js';
+import type { ConfigMap, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
+import { SERVICE_LABEL, VERSION_ANNOTATION } from '../../compose/translate/names.js';
+import { identityOf, objectsOf, type Translation } from '../../compose/translate/translate.js';
+import { CliError } from '../failure.js';
+import { fieldLine, type ShownField } from '../printers/changes.js';
+import { printable } from '../printers/printable.js';
+import { isClaim, type ProjectClient } from './project-client.js';
+
+const MAX_FIELDS = 12;
+
+export interface Change {
+  readonly wanted: KubeObject;
+  /** Undefined for a new object. */
+  readonly live: KubeObject | undefined;
+  readonly fields: readonly ShownField[];
+}
+
+export interface Changes {
+  /** By identity; unchanged objects are absent. */
+  readonly changed: ReadonlyMap<string, Change>;
+  /** Of the project, but no longer in its files. Never a claim. */
+  readonly obsolete: readonly KubeObject[];
+}
+
+export const isData = ({ kind }: KubeObject): boolean => kind === 'ConfigMap' || kind === 'Secret';
+export const serviceOf = ({ metadata }: KubeObject): string => metadata.labels?.[SERVICE_LABEL] ?? '';
+export const templateOf = ({ spec }: KubeObject) => (spec as { template?: PodTemplateSpec } | undefined)?.template;
+
+export const hasFailed = ({ kind, status }: KubeObject): boolean =>
+  kind === 'Job' &&
+  ((status as { conditions?: { type: string; status: string }[] } | undefined)?.conditions ?? []).some(
+    (one) => one.type === 'Failed' && one.status === 'True',
+  );
+
+function differences(old: unknown, now: unknown, path: string): ShownField[] {
+  if (sameJson(old, now)) return [];
+  if (Array.isArray(old) && Array.isArray(now) && old.length === now.length) {
+    return old.flatMap((item, i) => differences(item, now[i], `${path}[${i}]`));
+  }
+  if (!isRecord(old) || !isRecord(now)) return [{ path, old, new: now }];
+  return Object.keys({ ...old, ...now }).flatMap((key) =>
+    differences(old[key], now[key], path ? `${path}.${key}` : key),
+  );
+}
+
+/** A claim's class and access modes cannot change, and it cannot shrink. */
+function keptClaim(wanted: PersistentVolumeClaim, live: PersistentVolumeClaim): PersistentVolumeClaim {
+  const sizeOf = ({ spec }: PersistentVolumeClaim) => parseQuantity(spec?.resources?.requests?.['storage'] ?? 0).value;
+  const { accessModes = [], storageClassName = '' } = live.spec ?? {};
+  const resources = (sizeOf(wanted) > sizeOf(live) ? wanted : live).spec?.resources ?? {};
+  return { ...wanted, spec: { accessModes, storageClassName, resources } };
+}
+
+/** `scratch` is where new objects are validated: the project's namespace, unless that does not exist yet. */
+export async function planChanges(
+  client: ProjectClient,
+  translation: Translation,
+  existing: readonly KubeObject[],
+  { disabled, scratch }: { readonly disabled: ReadonlySet<string>; readonly scratch: string },
+): Promise<Changes> {
+  const left = new Map(existing.map((object) => [identityOf(object), object]));
+  const changed = new Map<string, Change>();
+  for (const object of objectsOf(translation)) {
+    const identity = identityOf(object);
+    const live = left.get(identity);
+    left.delete(identity);
+    if (live?.metadata.deletionTimestamp) throw new CliError(`${identity} is being deleted; try again when it is gone`);
+    if (!live && (await client.find(object))) {
+      throw new CliError(
+        `${identity} exists in the namespace ${client.namespace} and is not part of this project; choose another with -n`,
+      );
+    }
+    if (!live || hasFailed(live)) {
+      await client.validate(object, scratch);
+      changed.set(identity, { wanted: object, live, fields: [] });
+    } else if (!isData(object) && object.kind !== 'Job') {
+      const wanted = isClaim(object)
+        ? keptClaim(object as PersistentVolumeClaim, live as PersistentVolumeClaim)
+        : object;
+      const compared = ({ metadata, spec }: KubeObject) => ({
+        metadata: { annotations: metadata.annotations ?? {} },
+        spec,
+      });
+      const fields = differences(compared(live), compared(await client.apply(wanted, true)), '');
+      if (fields.length > 0) changed.set(identity, { wanted, live, fields });
+    }
+  }
+  return {
+    changed,
+    obsolete: [...left.values()].filter((object) => !isClaim(object) && !disabled.has(serviceOf(object))),
+  };
+}
+
+/** The variables and files of a workload, each with a text that changes when it does. */
+function contentsOf(workload: KubeObject, objects: ReadonlyMap<string, KubeObject>): Map<string, string | undefined> {
+  const dataOf = (kind: string, name = '') => {
+    const { data, binaryData } = (objects.get(`${kind}/${name}`) ?? {}) as ConfigMap;
+    return new Map(Object.entries({ ...data, ...binaryData }));
+  };
+  const { containers: [container] = [], volumes = [] } = templateOf(workload)?.spec ?? {};
+  const contents = new Map<string, string | undefined>();
+  for (const [name, value] of dataOf('secret', container?.envFrom?.[0]?.secretRef?.name))
+    contents.set(`variable ${name}`, value);
+  for (const { name, mountPath, subPath } of container?.volumeMounts ?? []) {
+    for (const { secret, configMap } of volumes.find((one) => one.name === name)?.projected?.sources ?? []) {
+      const data = secret ? dataOf('secret', secret.name) : dataOf('configmap', configMap?.name);
+      for (const { key, path, mode } of (secret ?? configMap)?.items ?? []) {
+        contents.set(`file ${subPath ? mountPath : `${mountPath}/${path}`}`, `${mode} ${data.get(key)}`);
+      }
+    }
+  }
+  return contents;
+}
+
+/** Variables and files are named; their values are not shown. */
+function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, KubeObject>): string[] {
+  if (!live) return [];
+  const [old, now] = [contentsOf(live, objects), contentsOf(wanted, objects)];
+  const named = [...new Set([...old.keys(), ...now.keys()])]
+    .filter((name) => old.get(name) !== now.get(name))
+    .map((name) => `${old.has(name) ? (now.has(name) ? '~' : '-') : '+'} ${name}`);
+  const isCovered = ({ path }: ShownField) => path.endsWith(VERSION_ANNOTATION) || /\.(envFrom|projected)/.test(path);
+  const others = fields
+    .filter((field) => !isCovered(field))
+    .map((field) => ({ ...field, path: field.path.replace('spec.template.spec.', '') }));
+  // Digests differ only at the end of a long name.
+  const shown = (value: unknown) =>
+    typeof value === 'string' ? value.replace(/(@sha256:\w{12})\w{52}$/, '$1') : value;
+  const lines = [
+    ...others.map(({ path, old: from, new: to }) => fieldLine({ path, old: shown(from), new: shown(to) })),
+    ...named,
+  ];
+  return lines.length > MAX_FIELDS ? [...lines.slice(0, MAX_FIELDS), `and ${lines.length - MAX_FIELDS} more`] : lines;
+}
+
+/** ConfigMaps and Secrets appear as the variables and files of their workloads. */
+export function changesText({ changed, obsolete }: Changes, existing: readonly KubeObject[]): string {
+  const objects = new Map(
+    [...existing, ...Array.from(changed.values(), ({ wanted }) => wanted)].map((one) => [identityOf(one), one]),
+  );
+  const lines = [
+    ...[...changed]
+      .filter(([, { wanted }]) => !isData(wanted))
+      .flatMap(([identity, change]) => [
+        `${change.live && change.fields.length > 0 ? 'update' : 'create'} ${identity}`,
+        ...details(change, objects).map((line) => `    ${printable(line)}`),
+      ]),
+    ...obsolete.filter((object) => !isData(object)).map((object) => `delete ${identityOf(object)}`),
+  ];
+  return lines.length > 0 ? `${lines.join('\n')}\n` : 'No changes.\n';
+}

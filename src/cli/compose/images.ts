@@ -1,0 +1,51 @@
+/** Builds a project's images with the user's Docker, and pushes them to the cluster's registry. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { parseRepository } from '../../api/registry/names.js';
+import type { HttpConnection } from '../../client/http-connection.js';
+import type { Build } from '../../compose/translate/builds.js';
+import { objectName } from '../../compose/translate/names.js';
+import type { CliContext } from '../context.js';
+import { CliError, systemText } from '../failure.js';
+import { pushImage } from '../images/push.js';
+
+async function dockerBuild({ service, args, input, env }: Build, context: CliContext): Promise<void> {
+  const docker = spawn('docker', ['build', ...args], { env: { ...context.env, ...env } });
+  await once(docker, 'spawn').catch((cause: unknown) => {
+    throw new CliError(`${service} has build, which needs Docker on this machine: ${systemText(cause)}`, 1, { cause });
+  });
+  // Docker may fail before it reads; its exit code says so.
+  docker.stdin.on('error', () => undefined).end(input);
+  for (const output of [docker.stdout, docker.stderr])
+    output.setEncoding('utf8').on('data', (text: string) => context.stderr.write(text));
+  const [code] = (await once(docker, 'close')) as [number | null];
+  if (code !== 0) throw new CliError(`${service}: docker build failed`);
+}
+
+/** The images, pinned by digest, by service. */
+export async function buildImages(
+  builds: readonly Build[],
+  connection: HttpConnection,
+  namespace: string,
+  context: CliContext,
+): Promise<Map<string, string>> {
+  const images = new Map<string, string>();
+  for (const build of builds) {
+    const repository = parseRepository(`${namespace}/${objectName(build.service)}`);
+    if (!repository) throw new CliError(`${build.service} cannot be the name of an image`);
+    context.stdout.write(`${build.service}: building\n`);
+    await dockerBuild(build, context);
+    const docker = build.tag.split('/').at(-1)?.includes(':') ? build.tag : `${build.tag}:latest`;
+    const { image, blobs, sentBlobs, sentBytes } = await pushImage(
+      connection,
+      { docker },
+      { repository, tag: 'latest' },
+      context,
+    );
+    context.stdout.write(
+      `${build.service}: sent ${sentBlobs} of ${blobs} blobs (${(sentBytes / 2 ** 20).toFixed(1)} MiB)\n`,
+    );
+    images.set(build.service, image);
+  }
+  return images;
+}

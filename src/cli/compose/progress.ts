@@ -1,0 +1,154 @@
+/** How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by the nodes' timestamps. */
+import type { KubeObject } from '../../api/object.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { VERSION_ANNOTATION } from '../../compose/translate/names.js';
+import type { ServicePlan } from '../../compose/translate/translate.js';
+import { hasFailed, serviceOf, templateOf } from './changes.js';
+
+/** Each stage includes those before it. `finished`: a container that Docker would leave stopped has exited with 0. */
+export type Stage = 'waiting' | 'started' | 'healthy' | 'done' | 'finished' | 'failed';
+
+export interface Progress {
+  readonly stage: Stage;
+  readonly text: string;
+  /** The pod that holds it up. */
+  readonly pod?: Pod | undefined;
+}
+
+export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish' | 'unhealthySeconds'> {
+  readonly maxRestarts: number;
+  /** Restart counts of the pods that were there before, by uid. */
+  readonly earlier: ReadonlyMap<string, number>;
+}
+
+/** A pull or a mount may fail once and then work. */
+const STUCK_MS = 20_000;
+/** A Job that nothing waits for is left to run after this. */
+const BACKGROUND_MS = 10_000;
+const STUCK = /^(ErrImage|ImagePull|InvalidImageName|CreateContainer|RunContainerError)/;
+
+const statusOf = (pod: Pod) => pod.status?.containerStatuses?.[0];
+export const restartsOf = (pod: Pod): number => statusOf(pod)?.restartCount ?? 0;
+const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
+const isReady = (pod: Pod) =>
+  pod.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
+const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;
+
+function exitText(pod: Pod | undefined): string {
+  const exit = pod && exitOf(pod);
+  if (!exit) return pod?.status?.message ?? 'it failed';
+  return exit.reason === 'OOMKilled'
+    ? 'it ran out of memory'
+    : `it exited with ${exit.exitCode}${exit.message ? `: ${exit.message}` : ''}`;
+}
+
+function waitingText(pod: Pod): string {
+  const { waiting, running } = statusOf(pod)?.state ?? {};
+  const probe = pod.spec?.containers[0]?.startupProbe;
+  if (running)
+    return probe?.tcpSocket
+      ? `waiting for port ${probe.tcpSocket.port}`
+      : probe
+        ? 'waiting for its health check'
+        : 'starting';
+  if (waiting?.reason && STUCK.test(waiting.reason)) return `${waiting.reason}: ${waiting.message ?? ''}`;
+  if (exitOf(pod)) return exitText(pod);
+  return pod.status?.conditions?.find(({ reason }) => reason === 'Unschedulable')?.message ?? 'starting';
+}
+
+export class ProgressJudge {
+  private readonly firstSeenMs = new Map<string, number>();
+
+  constructor(private readonly expected: Expectation) {}
+
+  judge(workload: KubeObject, allPods: readonly Pod[], nowMs: number): Progress {
+    const version = templateOf(workload)?.metadata?.annotations?.[VERSION_ANNOTATION];
+    const ofService = allPods.filter(
+      (pod) => serviceOf(pod) === serviceOf(workload) && !pod.metadata.deletionTimestamp,
+    );
+    const pods = ofService.filter(({ metadata }) => metadata.annotations?.[VERSION_ANNOTATION] === version);
+    for (const pod of pods) {
+      const text = this.failureOf(pod, workload.kind === 'Job', nowMs);
+      if (text !== undefined) return { stage: 'failed', text, pod };
+    }
+    return workload.kind === 'Job' ? this.ofJob(workload, pods, nowMs) : this.ofReplicas(workload, pods);
+  }
+
+  private ofJob(job: KubeObject, pods: readonly Pod[], nowMs: number): Progress {
+    const failed = pods.findLast(({ status }) => status?.phase === 'Failed');
+    if (hasFailed(job)) return { stage: 'failed', text: exitText(failed), pod: failed };
+    const { succeeded = 0 } = (job.status ?? {}) as { succeeded?: number };
+    if (succeeded >= ((job.spec as { completions?: number }).completions ?? 1))
+      return { stage: 'done', text: 'completed' };
+    const pod = pods.find(({ status }) => status?.phase !== 'Failed');
+    if (!pod || !hasStarted(pod)) return { stage: 'waiting', text: pod ? waitingText(pod) : 'starting', pod };
+    const isLeftToRun = !this.expected.mustFinish && this.lasted(pod, 'running', nowMs) >= BACKGROUND_MS;
+    if (isLeftToRun) return { stage: 'done', text: 'still running' };
+    return { stage: isReady(pod) ? 'healthy' : 'started', text: 'running', pod };
+  }
+
+  private ofReplicas({ kind, metadata, spec, status }: KubeObject, all: readonly Pod[]): Progress {
+    const counts = (status ?? {}) as Readonly<Record<string, number | undefined>>;
+    if ((counts['observedGeneration'] ?? 0) < (metadata.generation ?? 0)) return { stage: 'waiting', text: 'starting' };
+    const pods = all.filter((pod) => pod.status?.phase !== 'Failed');
+    const isOneShot = (pod: Pod) =>
+      this.isNew(pod) && exitOf(pod)?.exitCode === 0 && !pod.spec?.containers[0]?.startupProbe;
+    if (this.expected.mayFinish && pods.length > 0 && pods.every(isOneShot))
+      return { stage: 'finished', text: 'completed' };
+    const [wanted = 0, total = 0, updated = 0, available = 0] =
+      kind === 'DaemonSet'
+        ? ['desiredNumberScheduled', 'currentNumberScheduled', 'updatedNumberScheduled', 'numberAvailable'].map(
+            (name) => counts[name],
+          )
+        : [
+            (spec as { replicas?: number }).replicas,
+            counts['replicas'],
+            counts['updatedReplicas'],
+            counts['availableReplicas'],
+          ];
+    const ready = pods.filter(isReady).length;
+    const text = `${ready}/${wanted} ready`;
+    if (ready >= wanted) {
+      const isDone = total === wanted && updated >= wanted && available >= wanted;
+      return { stage: isDone ? 'done' : 'healthy', text };
+    }
+    const pod = pods.find((one) => !isReady(one));
+    return {
+      stage: pods.some(hasStarted) ? 'started' : 'waiting',
+      text: `${text}, ${pod ? waitingText(pod) : 'starting'}`,
+      pod,
+    };
+  }
+
+  private failureOf(pod: Pod, isOfJob: boolean, nowMs: number): string | undefined {
+    const { earlier, maxRestarts, unhealthySeconds } = this.expected;
+    if (pod.status?.phase === 'Failed') return this.isNew(pod) && !isOfJob ? exitText(pod) : undefined;
+    const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid ?? '') ?? 0);
+    if (restarts >= maxRestarts && !isReady(pod)) return `${exitText(pod)}, and was restarted ${restarts} times`;
+    const { waiting, running } = statusOf(pod)?.state ?? {};
+    if (STUCK.test(waiting?.reason ?? '') && this.lasted(pod, 'stuck', nowMs) >= STUCK_MS) return waitingText(pod);
+    if (isReady(pod)) this.firstSeenMs.delete(this.keyOf(pod, 'unready'));
+    else if (
+      running &&
+      unhealthySeconds !== undefined &&
+      this.lasted(pod, 'unready', nowMs) > unhealthySeconds * 1000
+    ) {
+      return `its health check did not pass within ${unhealthySeconds}s`;
+    }
+    return undefined;
+  }
+
+  private isNew({ metadata }: Pod): boolean {
+    return !this.expected.earlier.has(metadata.uid ?? '');
+  }
+
+  private keyOf(pod: Pod, state: string): string {
+    return `${pod.metadata.uid} ${restartsOf(pod)} ${state}`;
+  }
+
+  private lasted(pod: Pod, state: string, nowMs: number): number {
+    const sinceMs = this.firstSeenMs.get(this.keyOf(pod, state)) ?? nowMs;
+    this.firstSeenMs.set(this.keyOf(pod, state), sinceMs);
+    return nowMs - sinceMs;
+  }
+}

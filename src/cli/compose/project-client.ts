@@ -1,0 +1,197 @@
+/** A project's objects in the cluster. Only what carries the project's label, and has no owner, is ever changed or deleted. */
+import type { Clock } from '../../base/clock.js';
+import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
+import type { KubeObject } from '../../api/object.js';
+import * as resources from '../../api/resource.js';
+import type { Event, Node, Pod } from '../../api/types/core-v1.js';
+import { pathOf, type HttpClient } from '../../client/http-client.js';
+import { isUnreachable } from '../../client/http-connection.js';
+import { objectName, PROJECT_LABEL } from '../../compose/translate/names.js';
+import { CliError } from '../failure.js';
+
+const FIELD_MANAGER = 'skein-up';
+/** Long enough for the cluster to elect a new sequencer. */
+const RETRY = { attempts: 30, pauseMs: 1_000 };
+export const POLL_MS = 300;
+
+const WORKLOADS = [resources.DEPLOYMENTS, resources.STATEFULSETS, resources.DAEMONSETS, resources.JOBS];
+const KINDS = [
+  resources.INGRESSES,
+  ...WORKLOADS,
+  resources.SERVICES,
+  resources.NETWORKPOLICIES,
+  resources.CONFIGMAPS,
+  resources.SECRETS,
+  resources.PERSISTENTVOLUMECLAIMS,
+];
+
+export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
+export const isClaim = ({ kind }: KubeObject): boolean => kind === 'PersistentVolumeClaim';
+
+function resourceOf({ kind }: KubeObject): resources.ResourceRef {
+  const resource = KINDS.find((one) => one.kind === kind);
+  if (!resource) throw new Error(`a project has no objects of the kind ${kind}`);
+  return resource;
+}
+
+export class ProjectClient {
+  private readonly labelSelector: string;
+  private hasAnswered = false;
+
+  constructor(
+    private readonly client: HttpClient,
+    private readonly clock: Clock,
+    project: string,
+    readonly namespace: string,
+  ) {
+    this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
+  }
+
+  /** In an order in which they can be deleted. */
+  async objects(kinds = KINDS): Promise<KubeObject[]> {
+    const lists = await Promise.all(kinds.map((kind) => this.list<KubeObject>(kind)));
+    return lists.flat().filter(({ metadata }) => !metadata.ownerReferences?.length);
+  }
+
+  /** The objects whose status changes during a rollout. */
+  running(): Promise<KubeObject[]> {
+    return this.objects([...WORKLOADS, resources.SERVICES]);
+  }
+
+  pods(): Promise<readonly Pod[]> {
+    return this.list<Pod>(resources.PODS);
+  }
+
+  /** Undefined for a user who may not list them. */
+  nodes(): Promise<readonly Node[] | undefined> {
+    return this.client.list<Node>(resources.NODES).then(
+      ({ items }) => items,
+      (error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error as Error)),
+    );
+  }
+
+  async warnings(): Promise<readonly Event[]> {
+    const options = { namespace: this.namespace, fieldSelector: 'type=Warning' };
+    return (await this.retried(() => this.client.list<Event>(resources.EVENTS, options))).items;
+  }
+
+  /** Empty when there is none to be had. */
+  async logTail(pod: string, previous: boolean): Promise<string> {
+    const request = {
+      path: pathOf(resources.PODS, this.namespace, pod, 'log'),
+      query: { tailLines: 10, limitBytes: 4096, previous },
+    };
+    try {
+      return Buffer.concat((await (await this.client.connection.stream(request)).toArray()) as Buffer[]).toString();
+    } catch (error) {
+      if (error instanceof ApiError) return '';
+      throw error;
+    }
+  }
+
+  /** A user who may not read the namespace works in one that somebody made for them. */
+  async hasNamespace(): Promise<boolean> {
+    try {
+      await this.client.get(resources.NAMESPACES, '', this.namespace);
+      return true;
+    } catch (error) {
+      if (isNotFound(error) || isForbidden(error)) return isForbidden(error);
+      throw error;
+    }
+  }
+
+  async createNamespace(): Promise<void> {
+    await this.client.create(resources.NAMESPACES, namespaceObject(this.namespace)).catch(unless(isAlreadyExists));
+  }
+
+  /** Whoever made it. */
+  find(object: KubeObject): Promise<KubeObject | undefined> {
+    const get = () => this.client.get(resourceOf(object), this.namespace, object.metadata.name ?? '');
+    return this.retried(get).catch(unless(isNotFound));
+  }
+
+  /** Server-side apply; resolves with the object as it is then, or would be. */
+  apply(object: KubeObject, isDryRun = false): Promise<KubeObject> {
+    return this.retried(() =>
+      this.client.connection.json<KubeObject>({
+        method: 'PATCH',
+        path: pathOf(resourceOf(object), this.namespace, object.metadata.name),
+        query: {
+          fieldManager: FIELD_MANAGER,
+          force: true,
+          fieldValidation: 'Strict',
+          dryRun: isDryRun ? 'All' : undefined,
+        },
+        contentType: 'application/apply-patch+yaml',
+        body: JSON.stringify(object),
+      }),
+    );
+  }
+
+  /** Has the server validate an object as a new one of `namespace`. Names are checked last, so one that is taken has passed. */
+  async validate(object: KubeObject, namespace: string): Promise<void> {
+    const request = {
+      method: 'POST',
+      path: pathOf(resourceOf(object), namespace),
+      query: { fieldManager: FIELD_MANAGER, fieldValidation: 'Strict', dryRun: 'All' },
+      contentType: 'application/json',
+      body: JSON.stringify({ ...object, metadata: { ...object.metadata, namespace } }),
+    };
+    await this.retried(() => this.client.connection.request(request)).catch(unless(isAlreadyExists));
+  }
+
+  /** Deletes exactly these objects, not later ones of the same name, and waits until they and their pods are gone. */
+  async remove(objects: readonly KubeObject[], timeoutMs: number): Promise<void> {
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
+    for (const object of objects) {
+      const { name = '', uid = '' } = object.metadata;
+      const options = {
+        preconditions: { uid },
+        propagationPolicy: isWorkload(object) ? 'Foreground' : 'Background',
+      } as const;
+      await this.retried(() => this.client.delete(resourceOf(object), this.namespace, name, options)).catch(
+        unless((error) => isNotFound(error) || isConflict(error)),
+      );
+    }
+    for (const object of objects) {
+      while ((await this.find(object))?.metadata.uid === object.metadata.uid) {
+        if (this.clock.monotonicMs() > deadlineMs)
+          throw new CliError(`timed out while ${object.kind} ${object.metadata.name} is being deleted`);
+        await this.clock.sleep(POLL_MS);
+      }
+    }
+  }
+
+  private async list<T extends KubeObject>(kind: resources.ResourceRef): Promise<readonly T[]> {
+    const { namespace, labelSelector } = this;
+    return (await this.retried(() => this.client.list<T>(kind, { namespace, labelSelector }))).items;
+  }
+
+  /** A server that never answered is an error at once; one that stops answering during a rollout is waited for. */
+  private async retried<T>(request: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const result = await request();
+        this.hasAnswered = true;
+        return result;
+      } catch (error) {
+        const isPassing = isUnreachable(error) || (error instanceof ApiError && [429, 503, 504].includes(error.code));
+        if (!isPassing || !this.hasAnswered || attempt === RETRY.attempts) throw error;
+        await this.clock.sleep(RETRY.pauseMs);
+      }
+    }
+  }
+}
+
+export const namespaceObject = (name: string): KubeObject => ({
+  apiVersion: 'v1',
+  kind: 'Namespace',
+  metadata: { name },
+});
+
+const unless =
+  (isExpected: (error: unknown) => boolean) =>
+  (error: unknown): undefined => {
+    if (!isExpected(error)) throw error;
+    return undefined;
+  };

@@ -1,0 +1,110 @@
+/** The Compose project that a command line means, read from this machine's disk. */
+import { closeSync, openSync, readdirSync, readSync, realpathSync, statSync } from 'node:fs';
+import type { Command } from 'commander';
+import { dns1123Label } from '../../api/names.js';
+import type { Files } from '../../compose/files.js';
+import { ComposeError, located, type Warn } from '../../compose/problems.js';
+import { readProject, type Project } from '../../compose/read/project.js';
+import { objectName } from '../../compose/translate/names.js';
+import type { ConnectionFlags } from '../connection.js';
+import type { CliContext } from '../context.js';
+import { CliError, UsageError } from '../failure.js';
+import { printable } from '../printers/printable.js';
+
+export interface ProjectFlags extends ConnectionFlags {
+  readonly file?: string[];
+  readonly projectName?: string;
+  readonly projectDirectory?: string;
+  readonly envFile?: string[];
+  readonly profile?: string[];
+  readonly namespace?: string;
+}
+
+const MAX_WARNINGS = 200;
+
+export const repeated = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
+
+export const addProjectOptions = (command: Command): Command =>
+  command
+    .option(
+      '-f, --file <path>',
+      'Compose file; repeat to merge several (default: compose.yaml and its override file)',
+      repeated,
+    )
+    .option('-p, --project-name <name>', 'Project name (default: name in the file, else the name of its directory)')
+    .option('--project-directory <dir>', "Where relative paths start (default: the first file's directory)")
+    .option('--env-file <path>', 'File with variables for interpolation; repeatable (default: .env)', repeated)
+    .option('-n, --namespace <name>', 'Namespace (default: the project name)');
+
+export const diskFiles: Files = {
+  stat(path) {
+    try {
+      const stats = statSync(path);
+      const kind = stats.isFile() ? 'file' : stats.isDirectory() ? 'directory' : 'other';
+      // A pipe, as in `-f <(…)`, has no path.
+      return { kind, mode: stats.mode & 0o777, realPath: kind === 'other' ? path : realpathSync(path) };
+    } catch (error) {
+      if (['ENOENT', 'ENOTDIR', 'ELOOP', 'ERR_INVALID_ARG_VALUE'].includes((error as NodeJS.ErrnoException).code ?? ''))
+        return undefined;
+      throw error;
+    }
+  },
+  read(path, maxBytes) {
+    const file = openSync(path, 'r');
+    try {
+      const buffer = Buffer.allocUnsafe(maxBytes);
+      let size = 0;
+      for (let count = 1; count > 0 && size < maxBytes; size += count)
+        count = readSync(file, buffer, size, maxBytes - size, null);
+      return Uint8Array.from(buffer.subarray(0, size));
+    } finally {
+      closeSync(file);
+    }
+  },
+  list: (path) => readdirSync(path),
+};
+
+/** Prints each warning once, also when the project is translated again. */
+export function warningsTo({ stderr }: CliContext): Warn {
+  const said = new Set<string>();
+  return (at, text) => {
+    const line = printable(located(at, text));
+    if (said.has(line) || said.size > MAX_WARNINGS) return;
+    said.add(line);
+    stderr.write(`Warning: ${said.size > MAX_WARNINGS ? 'further warnings are not shown' : line}\n`);
+  };
+}
+
+/** Gives each problem of a project its own line of the error output. */
+export function explained<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (cause) {
+    if (!(cause instanceof ComposeError)) throw cause;
+    throw new CliError(cause.message.split('\n').map(printable).join('\nerror: '), 1, { cause });
+  }
+}
+
+export function loadProject(flags: ProjectFlags, { env, homeDir }: CliContext, warn: Warn): Project {
+  const options = {
+    cwd: process.cwd(),
+    homeDir,
+    env,
+    paths: flags.file,
+    envFiles: flags.envFile,
+    profiles: flags.profile,
+    name: flags.projectName,
+    directory: flags.projectDirectory,
+  };
+  if (flags.file?.includes('-')) throw new UsageError('a Compose file is not read from standard input; name a file');
+  return explained(() => readProject(options, diskFiles, warn));
+}
+
+export function namespaceOf({ namespace }: ProjectFlags, project: string): string {
+  if (namespace !== undefined && dns1123Label(namespace).length > 0)
+    throw new UsageError(`"${namespace}" is not a valid namespace`);
+  if (namespace === undefined && objectName(project).startsWith('kube-')) {
+    throw new UsageError("namespaces that begin with kube- are the cluster's own; choose another with -n or -p");
+  }
+  return namespace ?? objectName(project);
+}

@@ -1,0 +1,134 @@
+/** Finds and reads a Compose project as `docker compose` does: its files, variables, name and enabled services. */
+import { posix } from 'node:path';
+import { ownValue } from '../../base/own-value.js';
+import type { Files } from '../files.js';
+import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
+import { interpolate, type Lookup } from './interpolation.js';
+import { readModel } from './model.js';
+import { Sources } from './sources.js';
+import { child, entriesOf, itemsOf, textAt, textOf, withEntries, without, type Entries, type Tree } from './tree.js';
+
+export interface ProjectOptions {
+  readonly cwd: string;
+  readonly homeDir: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** None: `COMPOSE_FILE`, else the default names in `cwd` or above. */
+  readonly paths?: readonly string[] | undefined;
+  readonly envFiles?: readonly string[] | undefined;
+  readonly profiles?: readonly string[] | undefined;
+  readonly name?: string | undefined;
+  readonly directory?: string | undefined;
+}
+
+export interface Project {
+  readonly name: string;
+  readonly directory: string;
+  /** In long forms. Its `services` are the enabled ones, with `env_file` folded into `environment`. */
+  readonly model: Tree;
+  /** Services of profiles that are not enabled. */
+  readonly disabled: Entries;
+  readonly lookup: Lookup;
+}
+
+const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+const OVERRIDES = [
+  'compose.override.yml',
+  'compose.override.yaml',
+  'docker-compose.override.yml',
+  'docker-compose.override.yaml',
+];
+
+function defaultPaths(directory: string, sources: Sources): string[] {
+  const first = (names: readonly string[]) =>
+    names
+      .map((name) => posix.join(directory, name))
+      .filter((path) => sources.isFile(path))
+      .slice(0, 1);
+  const main = first(NAMES);
+  if (main.length > 0) return [...main, ...first(OVERRIDES)];
+  if (directory === '/')
+    throw new ComposeError('there is no compose.yaml in this directory or above it; name a file with -f');
+  return defaultPaths(posix.dirname(directory), sources);
+}
+
+function locate(options: ProjectOptions, sources: Sources) {
+  const resolve = (path: string) => posix.resolve(options.cwd, path);
+  const shell: Lookup = (name) => ownValue(options.env, name);
+  const variablesIn = (directory: string, outer: Lookup): Lookup => {
+    const named = options.envFiles ?? shell('COMPOSE_ENV_FILES')?.split(',');
+    const paths = named?.map(resolve) ?? [posix.join(directory, '.env')].filter((path) => sources.isFile(path));
+    const found = sources.variables(
+      paths.map((path) => ({ path })),
+      outer,
+    );
+    return (name) => outer(name) ?? found.get(name);
+  };
+  const given = options.directory === undefined ? undefined : resolve(options.directory);
+  const start = given ?? (options.paths?.[0] === undefined ? options.cwd : posix.dirname(resolve(options.paths[0])));
+  const near = variablesIn(start, shell);
+  const named = options.paths ?? (near('COMPOSE_FILE') || undefined)?.split(near('COMPOSE_PATH_SEPARATOR') || ':');
+  const paths = named?.map(resolve) ?? defaultPaths(start, sources);
+  const directory = given ?? posix.dirname(paths[0] ?? start);
+  return { paths, directory, variables: directory === start ? near : variablesIn(directory, near) };
+}
+
+function projectName(given: string | undefined, fallback: string): string {
+  const name =
+    given ||
+    fallback
+      .toLowerCase()
+      .replaceAll(/[^a-z0-9_-]/g, '')
+      .replace(/^[_-]+/, '');
+  if (/^[a-z0-9][a-z0-9_-]*$/.test(name)) return name;
+  throw new ComposeError(
+    `${quote(given || fallback)} is not a project name: use lowercase letters, digits, "-" and "_", and set it with -p`,
+  );
+}
+
+function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources): Tree {
+  const files = itemsOf(child(service, 'env_file'), 'env_file').flatMap((item) => {
+    const [path, format] = [textAt(item, 'path'), textAt(item, 'format')];
+    const other = [...entriesOf(item, 'env_file').keys()].find((key) => !['path', 'required', 'format'].includes(key));
+    if (other !== undefined) throw errorAt(item.at, `env_file.${other} is not a known key`);
+    if (format !== '' && format !== 'raw') throw errorAt(item.at, `the env_file format ${quote(format)} is not known`);
+    return textAt(item, 'required') === 'false' && !sources.isFile(path)
+      ? []
+      : [{ path, from: item.at, isRaw: format === 'raw' }];
+  });
+  const at = files[0]?.from;
+  if (!at) return without(service, 'env_file');
+  const own = entriesOf(child(service, 'environment'), 'environment');
+  const inScope = (name: string) => {
+    const value = own.get(name)?.value;
+    return lookup(name) ?? (typeof value === 'string' ? value : undefined);
+  };
+  const read = Array.from(sources.variables(files, inScope), ([name, value]) => [name, { at, value }] as const);
+  return withEntries(without(service, 'env_file'), [
+    ['environment', { at, value: new Map<string, Tree>([...read, ...own]) }],
+  ]);
+}
+
+export function readProject(options: ProjectOptions, files: Files, warn: Warn): Project {
+  const sources = new Sources(files, options.cwd, warn);
+  const { paths, directory, variables } = locate(options, sources);
+  const documents = paths.flatMap((path) => sources.yaml(path).map((tree) => ({ path, tree })));
+  if (documents.length === 0) throw errorAt({ file: sources.shown(paths[0] ?? ''), line: 0 }, 'it is empty');
+  const written = documents.flatMap(({ tree }) => child(tree, 'name') ?? []).at(-1);
+  const inFile = written?.value
+    ? interpolate(textOf(written, 'name'), written.at, { ...sources.scope(variables), warn: () => undefined })
+    : '';
+  const name = projectName(options.name ?? variables('COMPOSE_PROJECT_NAME'), inFile || posix.basename(directory));
+  const lookup: Lookup = (key) => (key === 'COMPOSE_PROJECT_NAME' ? name : variables(key));
+  const model = readModel(documents, { sources, homeDir: options.homeDir, directory, lookup, parents: [] });
+
+  const profiles = options.profiles ?? (lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
+  const [enabled, disabled] = [new Map<string, Tree>(), new Map<string, Tree>()];
+  for (const [key, service] of entriesOf(child(model, 'services'), 'services')) {
+    const own = itemsOf(child(service, 'profiles'), 'profiles').map((item) => textOf(item, 'a profile'));
+    const isEnabled = own.length === 0 || profiles.includes('*') || own.some((one) => profiles.includes(one));
+    if (isEnabled) enabled.set(key, withEnvFiles(service, lookup, sources));
+    else disabled.set(key, service);
+  }
+  const services = { at: child(model, 'services')?.at ?? model.at, value: enabled };
+  return { name, directory, model: withEntries(model, [['services', services]]), disabled, lookup };
+}

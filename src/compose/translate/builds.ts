@@ -1,0 +1,71 @@
+/** `build` as the arguments of `docker build`. */
+import { posix } from 'node:path';
+import { isRemote } from '../read/long-forms.js';
+import { definitionOf, type Context } from './draft.js';
+import type { Field } from './field.js';
+
+export interface Build {
+  readonly service: string;
+  /** The image's name in the user's Docker, as Docker Compose would give it. */
+  readonly tag: string;
+  /** After `docker build`. */
+  readonly args: readonly string[];
+  /** `dockerfile_inline`, for standard input. */
+  readonly input: string | undefined;
+  /** Secrets that the build reads from its environment. */
+  readonly env: Readonly<Record<string, string>>;
+}
+
+export function buildOf(key: string, service: Field, context: Context): Build | undefined {
+  const build = service.get('build');
+  if (!build.isSet) return undefined;
+  const directory = build.get('context').required();
+  if (directory.startsWith('service:'))
+    throw build.get('context').error("another service's image cannot be the context");
+  const tag = service.get('image').text() ?? `${context.project.name}-${key}`.toLowerCase();
+  const args = [`--tag=${tag}`];
+  const pass = (flag: string, ...values: (string | undefined)[]) => {
+    for (const value of values) if (value !== undefined) args.push(`--${flag}=${value}`);
+  };
+  const pairs = (name: string) =>
+    build
+      .get(name)
+      .entries()
+      .flatMap(([one, value]) => (value.isSet ? [`${one}=${value.text()}`] : []));
+  const [input, file] = [build.get('dockerfile_inline').text(), build.get('dockerfile').text()];
+  pass('file', input === undefined ? file && (isRemote(directory) ? file : posix.resolve(directory, file)) : '-');
+  pass('target', build.get('target').text());
+  pass('network', build.get('network').text());
+  pass('shm-size', build.get('shm_size').bytes()?.toString());
+  const platforms = build.get('platforms').texts();
+  if (platforms.length > 1)
+    build.get('platforms').warn('only one platform is built: that of the service, else of your Docker');
+  pass('platform', service.get('platform').text() ?? (platforms.length === 1 ? platforms[0] : undefined));
+  pass('build-arg', ...pairs('args'));
+  pass('label', ...pairs('labels'));
+  for (const [, other] of build.get('additional_contexts').entries()) {
+    if (other.required().startsWith('service:')) throw other.error("another service's image cannot be a context");
+  }
+  pass('build-context', ...pairs('additional_contexts'));
+  pass('tag', ...build.get('tags').texts());
+  pass('cache-from', ...build.get('cache_from').texts());
+  pass('cache-to', ...build.get('cache_to').texts());
+  pass('add-host', ...build.get('extra_hosts').texts());
+  pass('ssh', ...(build.get('ssh').isMapping ? pairs('ssh') : build.get('ssh').texts()));
+  pass('no-cache', build.get('no_cache').flag()?.toString());
+  pass('pull', build.get('pull').flag()?.toString());
+  const env: Record<string, string> = {};
+  for (const [index, item] of build.get('secrets').items().entries()) {
+    const source = item.get('source').required();
+    const secret = definitionOf(context, 'secrets', source, item);
+    const variable = secret.get('environment').text();
+    if (variable !== undefined) env[`SKEIN_BUILD_SECRET_${index}`] = context.project.lookup(variable) ?? '';
+    const from = variable === undefined ? `src=${secret.get('file').required()}` : `env=SKEIN_BUILD_SECRET_${index}`;
+    // The value of this flag is a line of CSV.
+    pass(
+      'secret',
+      [`id=${item.get('target').text() ?? source}`, from].map((part) => `"${part.replaceAll('"', '""')}"`).join(),
+    );
+  }
+  return { service: key, tag, args: [...args, '--', directory], input, env };
+}

@@ -1,0 +1,58 @@
+/** Keys that the translation did not use. Those that a service can run without are warnings; all others, typing errors included, are errors. */
+import type { Field } from './field.js';
+
+const TUNING = 'Kubernetes has no such setting';
+const ADDRESSES = 'pods get their addresses from the cluster; use service names';
+
+/** By path, with `*` for a name or an index. */
+const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, keys: string])[] = [
+  ['the node keeps and rotates logs', 'services.*', 'logging'],
+  ['it is for development with Docker Compose', 'services.*', 'develop attach'],
+  ['the STOPSIGNAL of the image is sent, else SIGTERM', 'services.*', 'stop_signal'],
+  [
+    TUNING,
+    'services.*',
+    'ulimits pids_limit memswap_limit mem_swappiness oom_kill_disable oom_score_adj cpu_shares cpu_count cpu_percent cpu_period cpu_quota ' +
+      'cpu_rt_period cpu_rt_runtime cpuset blkio_config cgroup cgroup_parent storage_opt isolation domainname mac_address userns_mode uts ' +
+      'device_cgroup_rules label_file',
+  ],
+  ['services of other projects are reached as SERVICE.NAMESPACE', 'services.*', 'external_links'],
+  [TUNING, 'services.*.deploy', 'endpoint_mode rollback_config'],
+  [TUNING, 'services.*.deploy.resources.limits', 'pids'],
+  [TUNING, 'services.*.deploy.restart_policy', 'delay window'],
+  [TUNING, 'services.*.deploy.update_config', 'max_failure_ratio'],
+  ['the service runs once for each change', 'services.*.deploy', 'update_config'],
+  ['the scheduler spreads replicas by itself', 'services.*.deploy.placement', 'preferences max_replicas_per_node'],
+  ['the node chooses the GPU', 'services.*.deploy.resources.reservations.devices.*', 'device_ids options'],
+  [ADDRESSES, 'services.*.networks.*', 'ipv4_address ipv6_address link_local_ips mac_address'],
+  [TUNING, 'services.*.networks.*', 'priority gw_priority interface_name driver_opts'],
+  [TUNING, 'services.*.volumes.*', 'consistency'],
+  [TUNING, 'services.*.volumes.*.bind', 'selinux propagation recursive'],
+  [TUNING, 'services.*.volumes.*.tmpfs', 'mode'],
+  ['the file belongs to root', 'services.*.secrets.*', 'uid gid'],
+  ['the file belongs to root', 'services.*.configs.*', 'uid gid'],
+  ['it is not passed to docker build', 'services.*.build', 'isolation ulimits provenance sbom'],
+  [ADDRESSES, 'networks.*', 'ipam enable_ipv4 enable_ipv6'],
+  [TUNING, 'networks.*', 'driver_opts'],
+  ...['networks', 'volumes', 'secrets', 'configs'].map(
+    (section) => ["Docker's labels are not copied", `${section}.*`, 'labels'] as const,
+  ),
+];
+
+function whyWithoutEffect({ path }: Field): string | undefined {
+  const matches = (prefix: string[]) =>
+    prefix.length === path.length - 1 && prefix.every((part, i) => part === '*' || part === path[i]);
+  return WITHOUT_EFFECT.find(
+    ([, prefix, keys]) => matches(prefix.split('.')) && keys.split(' ').includes(String(path.at(-1))),
+  )?.[0];
+}
+
+/** Warns, and returns the messages of the errors. */
+export function reportLeftovers(root: Field): string[] {
+  return root.unread().flatMap((field) => {
+    const why = whyWithoutEffect(field);
+    if (why === undefined) return [field.error('this key is unknown or cannot be translated').message];
+    field.warn(`has no effect: ${why}`);
+    return [];
+  });
+}

@@ -1,0 +1,136 @@
+/** Who a service runs as, and what it may use of its machine: capabilities, devices, CPU and memory. */
+import { posix } from 'node:path';
+import { IMAGE_USER } from '../../api/docker-annotations.js';
+import type { SecurityContext } from '../../api/types/core-v1.js';
+import { quote } from '../problems.js';
+import { present, type Draft } from './draft.js';
+import { sizeText, type Field } from './field.js';
+import { objectName } from './names.js';
+
+const GPU = 'nvidia.com/gpu';
+
+function userOf(draft: Draft): SecurityContext {
+  const user = draft.service.get('user').text();
+  if (!user) return {};
+  const [, uid, gid] = /^(\d{1,10})(?::(\d{1,10}))?$/.exec(user) ?? [];
+  if (uid !== undefined) return { runAsUser: Number(uid), ...(gid === undefined ? {} : { runAsGroup: Number(gid) }) };
+  draft.podAnnotations[IMAGE_USER] = user;
+  return {};
+}
+
+function securityOption(option: Field): SecurityContext {
+  const [name, value = ''] = option.required().split(/[:=]/, 2);
+  if (name === 'no-new-privileges') return value === 'false' ? {} : { allowPrivilegeEscalation: false };
+  if (name === 'seccomp' && value === 'unconfined') return { seccompProfile: { type: 'Unconfined' } };
+  if (name === 'apparmor') {
+    return {
+      appArmorProfile: value === 'unconfined' ? { type: 'Unconfined' } : { type: 'Localhost', localhostProfile: value },
+    };
+  }
+  if (name === 'label' && value === 'disable') return { seLinuxOptions: { type: 'spc_t' } };
+  throw option.error(`${quote(option.required())} cannot be translated`);
+}
+
+export function addPrivileges(draft: Draft): void {
+  const { service, container, pod } = draft;
+  const names = (key: string) =>
+    service
+      .get(key)
+      .texts()
+      .map((name) => name.toUpperCase().replace(/^CAP_/, ''));
+  const capabilities = present({ add: names('cap_add'), drop: names('cap_drop') });
+  const privileged = service.get('privileged').flag();
+  container.securityContext = {
+    // Docker filters system calls unless told otherwise; Kubernetes does not.
+    ...(privileged ? { privileged } : { seccompProfile: { type: 'RuntimeDefault' } }),
+    ...userOf(draft),
+    ...(Object.keys(capabilities).length > 0 ? { capabilities } : {}),
+    ...present({ readOnlyRootFilesystem: service.get('read_only').flag() }),
+  };
+  for (const option of service.get('security_opt').items())
+    Object.assign(container.securityContext, securityOption(option));
+  const ofPod = present({
+    supplementalGroups: service
+      .get('group_add')
+      .items()
+      .flatMap((group) => group.integer() ?? []),
+    sysctls: service
+      .get('sysctls')
+      .entries()
+      .map(([name, value]) => ({ name, value: value.required() })),
+  });
+  if (Object.keys(ofPod).length > 0) pod.securityContext = ofPod;
+  if (service.get('pid').choice('host')) pod.hostPID = true;
+  if (service.get('ipc').choice('host', 'private', 'shareable') === 'host') pod.hostIPC = true;
+  // The pod's own first process then reaps orphans, and signals have their default effect on the program.
+  if (service.get('init').flag() && !pod.hostPID) pod.shareProcessNamespace = true;
+  const runtime = service.get('runtime').text();
+  if (runtime && runtime !== 'runc') pod.runtimeClassName = runtime;
+}
+
+/** Devices are requested, not mounted: the scheduler then picks a machine that has them, and the container needs no privileges. */
+function devicesOf(draft: Draft): Record<string, string> {
+  const { service } = draft;
+  const wanted: Record<string, string> = {};
+  const request = (resource: string, count: number, advice: string) => {
+    wanted[resource] = String(count);
+    draft.devices.set(resource, advice);
+    draft.isExclusive = true;
+  };
+  for (const device of service.get('devices').items()) {
+    const source = device.get('source').required();
+    const target = device.get('target').text() ?? source;
+    const permissions = device.get('permissions').text() ?? 'rwm';
+    if (!permissions.startsWith('rw'))
+      device.warn(`the permissions ${quote(permissions)} have no effect: a device can be read and written`);
+    if (source.startsWith('/')) {
+      const name = objectName(posix.relative('/dev', source));
+      const line = `${name}=${source}${target === source ? '' : ` as=${target}`}`;
+      request(`skein.dev/${name}`, 1, `add ${quote(line)} to the setting devices of the machine that has it`);
+    } else request(source.split('=', 1)[0] ?? source, 1, "install the vendor's CDI file or device plugin");
+  }
+  const reserved = service.get('deploy').get('resources').get('reservations').get('devices').items();
+  for (const gpu of [...reserved, ...service.get('gpus').oneOrMore()]) {
+    const count = gpu.isMapping ? gpu.get('count') : gpu;
+    if (gpu.isMapping) {
+      gpu.get('driver').choice('nvidia');
+      gpu.get('capabilities').texts();
+    }
+    const isAll = !count.isSet || ['all', '-1'].includes(count.required());
+    if (isAll) gpu.warn('the service gets one GPU; give a count for more');
+    request(
+      GPU,
+      isAll ? 1 : (count.integer(1) ?? 1),
+      "install NVIDIA's container toolkit on the machine that has the GPU",
+    );
+  }
+  return wanted;
+}
+
+export function addResources(draft: Draft): void {
+  const { service, container } = draft;
+  const resources = service.get('deploy').get('resources');
+  const cpu = (...fields: Field[]) =>
+    fields
+      .map((one) => one.number())
+      .filter(Boolean)
+      .map((cores = 0) => `${Math.ceil(cores * 1000)}m`)[0];
+  const memory = (...fields: Field[]) =>
+    fields
+      .map((one) => one.bytes())
+      .filter(Boolean)
+      .map((bytes = 0) => sizeText(bytes))[0];
+  const limited = present({
+    cpu: cpu(resources.get('limits').get('cpus'), service.get('cpus')),
+    memory: memory(resources.get('limits').get('memory'), service.get('mem_limit')),
+  });
+  // A limit reserves nothing in Docker; in Kubernetes it would without a request.
+  const requests = present({
+    cpu: cpu(resources.get('reservations').get('cpus')) ?? (limited.cpu && '0'),
+    memory:
+      memory(resources.get('reservations').get('memory'), service.get('mem_reservation')) ?? (limited.memory && '0'),
+  });
+  const limits = { ...limited, ...devicesOf(draft) };
+  const both = Object.entries({ limits, requests }).filter(([, amounts]) => Object.keys(amounts).length > 0);
+  if (both.length > 0) container.resources = Object.fromEntries(both);
+}

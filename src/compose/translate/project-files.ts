@@ -1,0 +1,89 @@
+/** Files of the project as ConfigMaps and Secrets, and the volume that puts them together again. */
+import { isUtf8 } from 'node:buffer';
+import { posix } from 'node:path';
+import { compareText } from '../../base/text-order.js';
+import type { KeyToPath, Volume, VolumeProjection } from '../../api/types/core-v1.js';
+import { MAX_DEPTH } from '../read/budget.js';
+import type { Context, Draft } from './draft.js';
+import type { Field } from './field.js';
+
+/** Just below the 1 MiB that one object may hold. */
+const MAX_OBJECT_BYTES = 1_000_000;
+export const MAX_PROJECT_BYTES = 8 * 1024 * 1024;
+const MAX_ENTRIES = 1_000;
+const TOO_MUCH = 'put the files into the image, or use a named volume';
+const LEFT_OUT = new Set(['.git', '.gitkeep', '.keep', '.DS_Store']);
+
+export interface ProjectFile {
+  /** In the volume. */
+  readonly path: string;
+  readonly content: Buffer;
+  readonly mode: number;
+}
+
+export function readContent({ files, room }: Context, path: string, field: Field): Buffer {
+  const kind = files.stat(path)?.kind;
+  if (kind !== 'file') throw field.error(`${path} ${kind ? 'is not a regular file' : 'does not exist'}`);
+  const content = Buffer.from(files.read(path, MAX_OBJECT_BYTES + 1));
+  if (content.length > MAX_OBJECT_BYTES) throw field.error(`${path} is larger than 1 MB; ${TOO_MUCH}`);
+  room.bytes -= content.length;
+  if (room.bytes < 0) throw field.error(`the project mounts more than 8 MiB of files; ${TOO_MUCH}`);
+  return content;
+}
+
+/** The files below a directory. Symbolic links are followed as long as they stay inside it. */
+export function readDirectory(context: Context, directory: string, field: Field): ProjectFile[] {
+  const { files } = context;
+  const root = `${files.stat(directory)?.realPath}/`;
+  const found: ProjectFile[] = [];
+  let entries = 0;
+  const walk = (below: string, depth: number): void => {
+    if (depth > MAX_DEPTH)
+      throw field.error(`${directory} is nested deeper than ${MAX_DEPTH} levels, or its symbolic links form a cycle`);
+    for (const name of files.list(posix.join(directory, below)).toSorted(compareText)) {
+      if (LEFT_OUT.has(name)) continue;
+      if (++entries > MAX_ENTRIES) throw field.error(`${directory} has more than ${MAX_ENTRIES} files; ${TOO_MUCH}`);
+      const [path, full] = [posix.join(below, name), posix.join(directory, below, name)];
+      const facts = files.stat(full);
+      if (!facts?.realPath.startsWith(root) || facts.kind === 'other')
+        field.warn(`${path} is left out: it is not a regular file inside the directory`);
+      else if (facts.kind === 'directory') walk(path, depth + 1);
+      else found.push({ path, content: readContent(context, full, field), mode: facts.mode });
+    }
+  };
+  walk('', 0);
+  return found.every(({ path }) => path === '.gitignore') ? [] : found;
+}
+
+function inChunks(files: readonly ProjectFile[]): ProjectFile[][] {
+  const chunks: ProjectFile[][] = [];
+  let bytes = Number.POSITIVE_INFINITY;
+  for (const file of files) {
+    if (bytes + file.content.length > MAX_OBJECT_BYTES) {
+      chunks.push([]);
+      bytes = 0;
+    }
+    chunks.at(-1)?.push(file);
+    bytes += file.content.length;
+  }
+  return chunks;
+}
+
+export function projectedFiles(draft: Draft, files: readonly ProjectFile[], isSecret: boolean): Omit<Volume, 'name'> {
+  const sources = inChunks(files).map((chunk): VolumeProjection => {
+    const content: { data?: Record<string, string>; binaryData?: Record<string, string> } = {};
+    const items = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {
+      const key = `${index}-${posix
+        .basename(path)
+        .replaceAll(/[^\w.-]/g, '_')
+        .slice(0, 40)}`;
+      if (isSecret) (content.data ??= {})[key] = bytes.toString('base64');
+      else if (isUtf8(bytes) && !bytes.includes(0)) (content.data ??= {})[key] = bytes.toString();
+      else (content.binaryData ??= {})[key] = bytes.toString('base64');
+      return { key, path, mode };
+    });
+    const name = draft.addData(isSecret ? 'Secret' : 'ConfigMap', 'files', content);
+    return isSecret ? { secret: { name, items } } : { configMap: { name, items } };
+  });
+  return { projected: { sources } };
+}

@@ -1,0 +1,118 @@
+/** `skein up` and `skein down` with real containers. test/release/compose-postgres.test.ts adds load and the loss of a machine. */
+import assert from 'node:assert/strict';
+import { useCluster } from '../e2e/harness/cluster.js';
+import { useProject } from '../e2e/harness/compose.js';
+import { eventually } from '../e2e/harness/wait.js';
+
+const compose = (store: string, extra = '') => `name: shop
+services:
+  ${store}:
+    build: .
+    user: keeper
+    command: httpd -f -p 7000 -h /data
+    volumes: [data:/data]
+    networks: {default: {aliases: [the_store.local]}}
+    healthcheck: {test: wget -qO- ${store}:7000/seed}
+    stop_grace_period: 1s
+  web:
+    image: busybox:skein
+    command: [sh, -c, '[ "$$MODE" != broken ] || { echo no such mode; exit 3; }; exec httpd -f -p 80 -h /site', '$$(MODE) $$$$']
+    environment: [MODE]
+    ports: ['8080:80']
+    volumes: [./site:/site]
+    secrets: [key]
+    depends_on: {${store}: {condition: service_healthy}}
+    stop_grace_period: 1s
+${extra}
+volumes: {data: }
+secrets: {key: {environment: KEY}}
+`;
+
+const SETUP = `  setup:
+    image: busybox:skein
+    restart: 'no'
+    command: sh -c 'echo kept >/data/written'
+    volumes: [data:/data]
+    depends_on: {my_store: {condition: service_healthy}}`;
+
+describe('a Compose project', function () {
+  this.timeout(360_000);
+  const cluster = useCluster(1);
+  const project = useProject(cluster);
+  const kubectl = (...args: string[]) => cluster.kubectlMust(1, ['-n', 'shop', ...args]);
+  const names = async (kinds: string) => (await kubectl('get', kinds, '-o', 'name')).trim().split('\n');
+  const up = ['up', '--storage-class', 'skein-local'] as const;
+  const inWeb = async (script: string) =>
+    (
+      await eventually(`web runs ${script}`, 60_000, async () => {
+        const [pod] = await cluster.readyPods(1, 'shop', 'compose.skein.dev/service=web');
+        return kubectl('exec', pod.metadata.name, '--', 'sh', '-c', script);
+      })
+    ).value;
+
+  it('is built, and started in the order of its dependencies', async () => {
+    await project.write({
+      'compose.yaml': compose('my_store', SETUP),
+      '.env': 'MODE=first\nKEY=hidden\n',
+      'site/index.html': 'one\n',
+      'data/seed': 'from the image\n',
+      passwd: 'root:x:0:0::/:/bin/sh\nkeeper:x:70:71::/:/bin/sh\n',
+      Dockerfile: 'FROM busybox:skein\nCOPY passwd /etc/passwd\nCOPY --chown=70:71 data /data\n',
+    });
+    const { stdout } = await project.must(...up);
+    assert.match(stdout, /web: waiting for my_store\n[^]*setup: completed\n[^]*web: 8080\/TCP at \d/);
+    assert.equal(await inWeb(`timeout 3 wget -qO- ${cluster.agent(1).address}:8080`), 'one\n');
+  });
+
+  it('reaches services on undeclared ports, by names with underscores and by aliases', async () => {
+    assert.equal(
+      await inWeb('timeout 3 wget -qO- my_store:7000/seed the_store.local:7000/written'),
+      'from the image\nkept\n',
+    );
+  });
+
+  it("gives a new volume the image's owner, and runs as a user by name", async () => {
+    const script = 'id -u; stat -c %u:%g /data /data/seed';
+    assert.equal(await kubectl('exec', 'my-store-0', '--', 'sh', '-c', script), '70\n70:71\n70:71\n');
+  });
+
+  it('has secrets, and writable copies of project files', async () => {
+    assert.equal(await inWeb('touch /site/new && test ! -L /site/index.html && cat /run/secrets/key'), 'hidden');
+  });
+
+  it('rolls back an update that fails, with its variables and files', async () => {
+    const before = await names('configmaps,secrets');
+    await project.write({ '.env': 'MODE=broken\nKEY=hidden\n', 'site/index.html': 'two\n' });
+    const { code, stdout, stderr } = await project.skein(...up, '--timeout', '2m');
+    assert.equal(code, 1);
+    assert.match(
+      stdout,
+      /my_store: sent 0 of \d blobs.*\nupdate deployment\/web\n {4}~ variable MODE\n {4}~ file \/site\/index.html\n\w+:/,
+    );
+    assert.match(stderr, /error: web: it exited with 3[^]*The update was rolled back\.\n$/);
+    assert.deepEqual(await names('configmaps,secrets'), before);
+    assert.equal(await inWeb('echo $MODE; cat /site/index.html'), 'first\none\n');
+  });
+
+  it('stops a renamed service before its successor gets the volume, and prunes', async () => {
+    await project.write({
+      '.env': 'MODE=first\nKEY=hidden\n',
+      'site/index.html': 'one\n',
+      'compose.yaml': compose('vault'),
+    });
+    assert.match((await project.must(...up)).stdout, /vault: stopping statefulset\/my-store first\n/);
+    assert.deepEqual(await names('statefulsets,jobs'), ['statefulset.apps/vault']);
+    assert.equal(await inWeb('timeout 3 wget -qO- vault:7000/written'), 'kept\n');
+  });
+
+  it("is removed without its volumes and without others' objects", async () => {
+    await kubectl('create', 'secret', 'generic', 'foreign');
+    assert.match((await project.must('down')).stdout, /Volumes kept: data\./);
+    assert.deepEqual(await names('deployments,statefulsets,services,secrets,pvc'), [
+      'secret/foreign',
+      'persistentvolumeclaim/data',
+    ]);
+    await project.must('down', '--volumes');
+    assert.deepEqual(await names('secrets,pvc'), ['secret/foreign']);
+  });
+});

@@ -1,0 +1,66 @@
+/** `skein up` and `down` against the real API server. It has no controllers here, so no service ever becomes healthy. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { DEPLOYMENTS, SECRETS, SERVICES } from '../../../src/api/resource.js';
+import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import { skein } from './terminal.js';
+
+describe('skein up on an API server', function () {
+  this.timeout(60_000);
+  let cluster: TestCluster;
+  let dir: string;
+  before(async () => {
+    cluster = await startCluster();
+    dir = mkdtempSync(join(tmpdir(), 'skein-up-'));
+    const servers = `clusters: [{name: c, cluster: {server: "${cluster.url}"}}]`;
+    writeFileSync(
+      join(dir, 'admin.kubeconfig'),
+      `${servers}\ncontexts: [{name: x, context: {cluster: c}}]\ncurrent-context: x\n`,
+    );
+    const web = '{image: "web:$TAG", environment: [TAG], ports: ["80$TAG:80"]}';
+    writeFileSync(join(dir, 'compose.yaml'), `services: {web: ${web}}`);
+  });
+  after(async () => {
+    await cluster.stop();
+    rmSync(dir, { recursive: true });
+  });
+  const cli = (line: string, tag = '1') =>
+    skein([...line.split(' '), '--project-directory', dir], { env: { SKEIN_DATA_DIR: dir, TAG: tag } });
+  const state = () =>
+    Promise.all(
+      [DEPLOYMENTS, SERVICES, SECRETS].map(async (kind) =>
+        (await cluster.client.list(kind, { namespace: 'shop' })).items.map(({ metadata, spec }) => [
+          metadata.name,
+          spec,
+        ]),
+      ),
+    );
+
+  it('leaves a first deployment that fails in place, and then finds nothing to change', async () => {
+    const { code, err } = await cli('up -p shop --timeout 1ms');
+    assert.equal(code, 1);
+    assert.match(err, /^error: web: timed out \(starting\)\nThe project is left as it is/);
+    assert.equal((await cli('up -p shop --dry-run=server')).out, 'No changes.\n');
+  });
+
+  it('shows an update, and takes all of it back when it fails', async () => {
+    const before = await state();
+    const { out, err } = await cli('up -p shop --timeout 1ms', '2');
+    assert.match(out, /update deployment\/web\n {4}~ containers\[0\].image: "web:1" -> "web:2"\n {4}~ variable TAG\n/);
+    assert.match(err, /The update was rolled back/);
+    assert.deepEqual(await state(), before);
+    assert.equal((await cli('up -p shop --dry-run=server')).out, 'No changes.\n');
+  });
+
+  it("neither takes over nor deletes another project's objects", async () => {
+    const before = await state();
+    assert.match(
+      (await cli('up -p other -n shop')).err,
+      /service\/web exists in the namespace shop and is not part of this project/,
+    );
+    assert.match((await cli('down -p other -n shop --volumes')).err, /has nothing of the project other/);
+    assert.deepEqual(await state(), before);
+  });
+});

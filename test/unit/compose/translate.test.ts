@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict';
+import { expand } from '../../../src/node/kubelet/environment.js';
+import { translated, type Json } from './project.js';
+
+const web = (...lines: string[]) =>
+  `services:\n  web:\n    image: web\n${lines.map((line) => `    ${line}\n`).join('')}`;
+const refuses = (compose: string, message: RegExp) =>
+  assert.throws(() => translated(compose), { code: 'ERR_COMPOSE', message });
+
+describe('translating a Compose project', () => {
+  it('names every key that it does not translate, with its line', () => {
+    refuses(
+      web('restrat: always', 'deploy: {replica: 2}'),
+      /^compose.yaml:4: services.web.restrat: .*\ncompose.yaml:5: services.web.deploy.replica: /,
+    );
+    refuses(
+      web('volumes_from: [db]'),
+      /^compose.yaml:4: services.web.volumes_from: this key is unknown or cannot be translated$/,
+    );
+    refuses(
+      web('network_mode: service:vpn'),
+      /^compose.yaml:4: services.web.network_mode: "service:vpn" is not one of/,
+    );
+    refuses(web('volumes: [data:/data]'), /"data" is not defined in the top-level volumes/);
+    refuses(web('depends_on: [web]'), /depends_on forms a cycle: web -> web/);
+    refuses('services: {a_b: {image: a}, a-b: {image: a}}', /would share service\/a-b/);
+    assert.deepEqual(translated(web('x-mine: 1', 'logging: {driver: none}')).warnings, [
+      'compose.yaml:5: services.web.logging: has no effect: the node keeps and rotates logs',
+    ]);
+  });
+
+  it('keeps dollar signs from the kubelet', () => {
+    const { args, env } = translated(
+      web('command: [echo, "$$(A) $$$$ $$A"]', 'environment: {"a b": "$$(A)"}'),
+    ).container('web');
+    assert.deepEqual(
+      [args[1], env[0].value].map((text) => expand(text, () => 'expanded')),
+      ['$(A) $$ $A', '$(A)'],
+    );
+  });
+
+  it('names variables and files after their content', () => {
+    const names = (value: string, text: string) =>
+      translated(web(`environment: [A=${value}]`, 'volumes: [./a.conf:/a.conf:ro]'), { 'a.conf': text }).objects.map(
+        (one) => one.metadata.name,
+      );
+    assert.deepEqual(names('1', 'x'), names('1', 'x'));
+    assert.equal(new Set([...names('1', 'x'), ...names('2', 'y')]).size, 5);
+  });
+
+  it('never runs two versions of a service that writes to a volume, unless told to', () => {
+    const kinds = (...lines: string[]) => {
+      const { workload, all } = translated(`${web(...lines)}volumes: {data: {x-skein: {storage_class: other}}}`);
+      return [workload('web').kind, all('PersistentVolumeClaim')[0].spec.accessModes[0]];
+    };
+    assert.deepEqual(kinds('volumes: [data:/data]'), ['StatefulSet', 'ReadWriteOnce']);
+    assert.deepEqual(kinds('volumes: [data:/data:ro]'), ['Deployment', 'ReadWriteMany']);
+    assert.deepEqual(kinds('volumes: [data:/data]', 'deploy: {update_config: {order: start-first}}'), [
+      'Deployment',
+      'ReadWriteMany',
+    ]);
+    assert.deepEqual(kinds('volumes: [data:/data]', 'restart: "no"'), ['Job', 'ReadWriteOnce']);
+  });
+
+  it('makes a volume of a missing directory, and keeps it one when files appear there', () => {
+    const compose = web('volumes: [./data:/data]');
+    const { name } = translated(compose).all('PersistentVolumeClaim')[0].metadata;
+    assert.equal(translated(compose, { 'data/a': 'a' }).all('PersistentVolumeClaim').length, 0);
+    assert.equal(
+      translated(compose, { 'data/a': 'a' }, { claims: new Set([name]) }).pod('web').volumes[0].persistentVolumeClaim
+        .claimName,
+      name,
+    );
+  });
+
+  it('splits a directory over several objects, and refuses a file that fits in none', () => {
+    const compose = web('volumes: [./site:/site:ro]');
+    const big = 'x'.repeat(600_000);
+    assert.equal(translated(compose, { 'site/a': big, 'site/b/c': big }).all('ConfigMap').length, 2);
+    assert.throws(() => translated(compose, { 'site/a': big + big }), /site\/a is larger than 1 MB/);
+  });
+
+  it('does not publish a port of the loopback address', () => {
+    const { all, warnings } = translated(web('ports: ["127.0.0.1:5432:5432", "8080:80"]'));
+    assert.deepEqual(all('Service')[1].spec.ports, [{ name: 'tcp-8080', port: 8080, protocol: 'TCP', targetPort: 80 }]);
+    assert.match(warnings.join(), /a port on 127.0.0.1 is not published/);
+  });
+
+  it('publishes a host name with a certificate', () => {
+    const [{ metadata, spec }] = translated(web('expose: [3000]', 'x-skein: {host: shop.example.com}')).all('Ingress');
+    assert.deepEqual(metadata.annotations, { 'kubernetes.io/tls-acme': 'true' });
+    assert.deepEqual(spec.tls, [{ hosts: ['shop.example.com'], secretName: 'web-tls' }]);
+    assert.deepEqual(spec.rules[0].http.paths[0].backend.service, { name: 'web', port: { number: 3000 } });
+  });
+
+  it('admits only the services that share a network', () => {
+    const { all } = translated(`services:
+  web: {image: a, networks: [front]}
+  api: {image: a, networks: [front, back]}
+  db: {image: a, networks: [back]}
+networks: {front: , back: {internal: true}}`);
+    const summary = ({ metadata, spec }: Json) =>
+      `${metadata.name} ${spec.policyTypes} ${spec.ingress[0].from[0].podSelector.matchExpressions[0].values}`;
+    assert.deepEqual(all('NetworkPolicy').map(summary), ['web Ingress web,api', 'db Ingress,Egress api,db']);
+  });
+
+  it('requests devices and reserves nothing for a limit', () => {
+    const { resources, securityContext } = translated(
+      web('devices: [/dev/ttyUSB0:/dev/stick]', 'mem_limit: 1.5g', 'cap_add: [CAP_NET_ADMIN]', 'user: "1:2"'),
+    ).container('web');
+    assert.deepEqual(resources, { limits: { memory: '1536Mi', 'skein.dev/ttyusb0': '1' }, requests: { memory: '0' } });
+    assert.deepEqual(securityContext, {
+      seccompProfile: { type: 'RuntimeDefault' },
+      runAsUser: 1,
+      runAsGroup: 2,
+      capabilities: { add: ['NET_ADMIN'] },
+    });
+  });
+
+  it('gives a service the image that another one builds', () => {
+    const images = new Map([['web', 'pushed']]);
+    assert.equal(
+      translated('services: {web: {build: ., image: app}, worker: {image: "app:latest"}}', {}, { images }).container(
+        'worker',
+      ).image,
+      'pushed',
+    );
+  });
+});

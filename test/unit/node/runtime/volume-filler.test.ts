@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fillVolume } from '../../../../src/node/runtime/volume-filler.js';
+
+describe('filling a volume from an image', () => {
+  let root: string;
+  const at = (path: string) => join(root, path);
+  const fill = () => fillVolume(at('image'), at('volume'));
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'skein-fill-'));
+    for (const path of ['image/sub', 'volume', 'outside']) mkdirSync(at(path), { recursive: true });
+    writeFileSync(at('image/sub/file'), 'whole', { mode: 0o600 });
+    symlinkSync('/nowhere', at('image/link'));
+    chmodSync(at('image'), 0o750);
+  });
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  it('copies files, links and modes', async () => {
+    await fill();
+    assert.deepEqual(readdirSync(at('volume')), ['link', 'sub']);
+    assert.deepEqual(
+      [readFileSync(at('volume/sub/file'), 'utf8'), readlinkSync(at('volume/link'))],
+      ['whole', '/nowhere'],
+    );
+    assert.deepEqual(
+      ['volume', 'volume/sub/file'].map((path) => statSync(at(path)).mode & 0o777),
+      [0o750, 0o600],
+    );
+  });
+
+  it('leaves a volume with data alone', async () => {
+    writeFileSync(at('volume/data'), '');
+    await fill();
+    assert.deepEqual(readdirSync(at('volume')), ['data']);
+  });
+
+  it('completes an interrupted copy', async () => {
+    mkdirSync(at('volume/sub'));
+    for (const path of ['.skein-filling', 'sub/file']) writeFileSync(at(`volume/${path}`), 'wh');
+    await fill();
+    assert.equal(readFileSync(at('volume/sub/file'), 'utf8'), 'whole');
+  });
+
+  it('follows no link in the volume', async () => {
+    writeFileSync(at('volume/.skein-filling'), '');
+    symlinkSync(at('outside'), at('volume/sub'));
+    await assert.rejects(fill(), { code: /ENOTDIR|ELOOP/ });
+    assert.deepEqual(readdirSync(at('outside')), []);
+  });
+});
