@@ -1,8 +1,8 @@
 /** `skein up` and `skein down` with real containers. test/release/compose-postgres.test.ts adds load and the loss of a machine. */
 import assert from 'node:assert/strict';
-import { useCluster } from '../e2e/harness/cluster.js';
-import { useProject } from '../e2e/harness/compose.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { useCluster } from './harness/cluster.js';
+import { useProject } from './harness/compose.js';
+import { eventually } from './harness/wait.js';
 
 const compose = (store: string, extra = '') => `name: shop
 services:
