@@ -29,7 +29,9 @@ interface Flags extends ConnectionFlags {
 }
 
 /** How long the controller's first verdict is awaited. */
-const VERDICT_MS = 15_000;
+const VERDICT_MS = 60_000;
+/** How long a link or a grant that was made just now may take to reach the controller. */
+const SETTLE_MS = 2_000;
 
 const repeated = (value: string, before: string[] = []) => [...before, value];
 
@@ -126,6 +128,8 @@ async function create(client: Client, namespace: string, flags: Flags, context: 
     ...settingsOf(flags),
   };
   await client.get(NAMESPACES, '', namespace);
+  const isServed = () => client.list(PROTECTIONS).then(Boolean, (error: unknown) => !isNotFound(error));
+  await pollUntil(context, SETTLE_MS, isServed);
   const metadata = { name: namespace, finalizers: [PROTECTION_FINALIZER] };
   await client
     .create(PROTECTIONS, { apiVersion: apiVersionOf(PROTECTIONS), kind: PROTECTIONS.kind, metadata, spec })
@@ -136,6 +140,7 @@ async function create(client: Client, namespace: string, flags: Flags, context: 
     });
   const verdict = async () => conditionOf(await requireProtection(client, namespace), STANDBY_READY);
   await pollUntil(context, VERDICT_MS, async () => (await verdict()) !== undefined);
+  await pollUntil(context, SETTLE_MS, async () => (await verdict())?.reason !== 'Invalid');
   const { reason, message = '' } = (await verdict()) ?? {};
   if (reason === 'Invalid') {
     await client.delete(PROTECTIONS, '', namespace);
