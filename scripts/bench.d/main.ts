@@ -25,7 +25,7 @@ import { volumes } from './volumes.js';
 import { watch } from './watch.js';
 import { witness } from './witness.js';
 import { writes } from './writes.js';
-import { workers } from './workers.js';
+import { workerMemory, workers } from './workers.js';
 
 const BENCHES: readonly Bench[] = [
   kubernetes,
@@ -52,6 +52,7 @@ const BENCHES: readonly Bench[] = [
   badLinkBench,
   homeFailoverBench,
   workers,
+  workerMemory,
 ];
 
 const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--seconds N]

@@ -3,6 +3,7 @@
  * The lab has no way out, since nodes probe the made-up addresses of the simulated ones. `SKEIN_BENCH_WORKERS` and `SKEIN_BENCH_PODS` give the size.
  */
 import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Agent } from '../../test/e2e/harness/agent.js';
@@ -12,6 +13,7 @@ import { Sites, webPod } from '../../test/e2e/harness/sites.js';
 import { eventually } from '../../test/e2e/harness/wait.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
 import { compiled } from './compiled.js';
+import { addressOf, nameOf } from './hollow-kubelets.js';
 import { cpuMsOf, usageOf } from './process-usage.js';
 
 const WORKERS = Number(process.env['SKEIN_BENCH_WORKERS'] ?? 1_000);
@@ -91,6 +93,75 @@ async function startPeers(cluster: Cluster, [first, ...others]: readonly [Agent,
   await cluster.allReady();
 }
 
+async function memoryOf({ pid }: Agent) {
+  const status = await readFile(`/proc/${pid}/status`, 'utf8');
+  const mibOf = (field: string) => round(Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1]) / 1024);
+  return { resident: mibOf('VmRSS'), own: mibOf('RssAnon') };
+}
+
+const figure = (what: string, skein: number, unit: string, atMost?: number): Figure => ({
+  what,
+  unit,
+  better: 'lower',
+  skein,
+  ...(atMost === undefined ? {} : { goal: { text: `at most ${atMost} ${unit}`, atMost, of: 'value' } }),
+});
+
+/** Nodes without a kubelet, and Services whose endpoints are written by hand: all that a worker sees of other workers and their pods. */
+async function writeObjects(api: Api): Promise<void> {
+  for (let number = 1; number <= WORKERS; number++) {
+    const status = { addresses: [{ type: 'InternalIP', address: addressOf(number) }] };
+    await api.call('POST', '/api/v1/nodes', { metadata: { name: nameOf(number) }, status });
+  }
+  for (let done = 0; done < PODS; done += PODS_PER_DEPLOYMENT) {
+    const name = `app-${done}`;
+    const endpoints = Array.from({ length: Math.min(PODS_PER_DEPLOYMENT, PODS - done) }, (_, at) => {
+      const node = 1 + ((done + at) % WORKERS);
+      return {
+        addresses: [`10.${244 + ((node + 1) >> 8)}.${(node + 1) & 255}.${2 + Math.floor((done + at) / WORKERS)}`],
+        conditions: { ready: true, serving: true, terminating: false },
+        nodeName: nameOf(node),
+        targetRef: { kind: 'Pod', name: `${name}-${at}`, uid: randomUUID() },
+      };
+    });
+    await api.call('POST', '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', {
+      metadata: { name, labels: { 'kubernetes.io/service-name': name } },
+      addressType: 'IPv4',
+      ports: [{ name: '', port: 80 }],
+      endpoints,
+    });
+    await api.call('POST', '/api/v1/namespaces/default/services', {
+      metadata: { name },
+      spec: { ports: [{ port: 80 }] },
+    });
+  }
+}
+
+async function runMemory(context: Context): Promise<Figure[]> {
+  const cluster = new Cluster();
+  context.defer(() => cluster.forgetLogs());
+  context.defer(() => cluster.close());
+  await cluster.openHosts(2, 'public:1,2');
+  const [peer, worker] = [cluster.agent(1), cluster.agent(2)];
+  await startPeers(cluster, [peer]);
+  await worker.start('--join', await peer.createToken('--worker'));
+  await cluster.ready(worker.host);
+  const sites = new Sites(cluster);
+  await Promise.all(
+    Array.from({ length: REAL_PODS }, (_, at) => sites.run(webPod(`real-${at}`, worker.host), LIMIT_MS)),
+  );
+  const alone = await memoryOf(worker);
+  context.log(`${WORKERS} Nodes and ${PODS} endpoints are written`);
+  await writeObjects(await cluster.api(1));
+  await sleep(SETTLE_MS + context.seconds * 1000);
+  const { resident, own } = await memoryOf(worker);
+  return [
+    figure(`a worker's memory with ${REAL_PODS} pods`, alone.resident, 'MiB', 100),
+    figure(`the same among ${WORKERS} Nodes and ${PODS} endpoints`, resident, 'MiB', 100),
+    figure('of that, not the code of Node.js', own, 'MiB'),
+  ];
+}
+
 async function run(context: Context): Promise<Figure[]> {
   const cluster = new Cluster();
   context.defer(() => cluster.forgetLogs());
@@ -133,15 +204,7 @@ async function run(context: Context): Promise<Figure[]> {
   await sleep(context.seconds * 1000);
   const cpuPercent = ((await cpuMsOf(pids)) - cpuBefore) / (context.seconds * 10) / pids.length;
   const peerMiB = Math.max(...(await Promise.all(pids.map(usageOf))).map(({ rssMiB }) => rssMiB));
-  const status = await readFile(`/proc/${worker.pid}/status`, 'utf8');
-  const mibOf = (field: string) => round(Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1]) / 1024);
-  const figure = (what: string, skein: number, unit: string, atMost?: number): Figure => ({
-    what,
-    unit,
-    better: 'lower',
-    skein,
-    ...(atMost === undefined ? {} : { goal: { text: `at most ${atMost} ${unit}`, atMost, of: 'value' } }),
-  });
+  const memory = await memoryOf(worker);
   return [
     figure(`${WORKERS} workers have joined`, joined, 's'),
     figure(`${PODS} pods are ready on them`, running, 's'),
@@ -151,8 +214,8 @@ async function run(context: Context): Promise<Figure[]> {
     figure("a peer's CPU at rest", round(cpuPercent, 1), '%'),
     figure("a peer's memory", round(peerMiB), 'MiB'),
     figure(`a worker's memory with ${REAL_PODS} pods, alone with the peers`, round(alone.rssMiB), 'MiB', 100),
-    figure('the same in this cluster', mibOf('VmRSS'), 'MiB', 100),
-    figure('of that, not the code of Node.js', mibOf('RssAnon'), 'MiB'),
+    figure('the same in this cluster', memory.resident, 'MiB', 100),
+    figure('of that, not the code of Node.js', memory.own, 'MiB'),
     figure('a worker leaves a frozen peer for another', await switchMs(cluster, worker, peers), 'ms', 2_000),
   ];
 }
@@ -163,4 +226,12 @@ export const workers: Bench = {
   hosts: true,
   limitSeconds: 3_600,
   run,
+};
+
+export const workerMemory: Bench = {
+  name: 'worker-memory',
+  about: `the memory of a real worker among ${WORKERS} Nodes and ${PODS} endpoints that are only objects`,
+  hosts: true,
+  limitSeconds: 900,
+  run: runMemory,
 };
