@@ -8,13 +8,18 @@ outside() { nsenter --net=/run/netns/skein-vm "$@"; }
 outside_lab() { SKEIN_LAB=vm "$here/../lab" "$@"; }
 
 start_outside_agent() {
-  local home=$run/outside engine
+  local home=$run/outside
   mkdir -p "$home/program"
   tar -xzf "$release"/skein-*-linux-amd64.tar.gz -C "$home/program" --strip-components=1
-  engine=$(outside_lab up 1 --no-image | sed -n 's/.*DOCKER_HOST=//p')
+  outside_engine=$(outside_lab up 1 --no-image | sed -n 's/.*DOCKER_HOST=//p')
   guest 'skein token create' >"$home/token"
+  run_outside_agent
+}
+
+run_outside_agent() {
+  local home=$run/outside
   nsenter --net=/run/netns/skein-vm "$home/program/bin/skein" agent --name outside --address $OUTSIDE --data-dir "$home/data" \
-    --docker-host "$engine" --pod-network wireguard --join "@$home/token" </dev/null >"$run/outside.log" 2>&1 &
+    --docker-host "$outside_engine" --volume-gigabytes 1 --pod-network wireguard --join "@$home/token" </dev/null >>"$run/outside.log" 2>&1 &
   outside_pid=$!
 }
 
@@ -23,6 +28,7 @@ remove_outside_agent() {
   if [ -n "${outside_pid:-}" ]; then kill "$outside_pid" 2>/dev/null; wait "$outside_pid"; fi
   outside sh -c 'iptables -t raw -F; ip -br link | grep -o "^skein[^ @]*" | xargs -rn1 ip link del; ip route flush table all proto 83'
   outside_lab down
+  findmnt -rno TARGET | grep -F "$run/outside/" | sort -r | xargs -rn1 umount --lazy
   rm -rf --one-file-system "$run/outside"
 }
 

@@ -22,7 +22,7 @@ import { objectSource } from '../node/volumes/object-source.js';
 import { MachinePool } from '../node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
 import { transferHandler, type NodeRequest } from '../node/volumes/replicated/transfer.js';
-import { recordUse, volumeUsers } from '../node/volumes/replicated/volume-users.js';
+import { recordUse, volumesInUse } from '../node/volumes/replicated/volume-users.js';
 import { mountWriters } from '../node/volumes/replicated/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
@@ -33,6 +33,7 @@ import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { NodeDeps } from './kubelet.js';
 import { workerOf } from '../api/workers/nodes.js';
 import { certificateUser } from '../security/authz/kubelet-access.js';
+import { lazyNfsSharing } from './nfs-sharing.js';
 
 export interface NodeVolumes {
   readonly claims: ClaimMounter;
@@ -86,6 +87,11 @@ export function createNodeVolumes(
     return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
   };
   const replicated = new ReplicatedVolumes({ ...known, request: nodeRequest(deps), sharedWriters }, nodeName, dataDir);
+  const nfs = lazyNfsSharing(
+    { ...known, request: nodeRequest(deps), replicated, leasesSynced: replicated.leasesSynced },
+    nodeName,
+    dataDir,
+  );
   const drivers = new DriverRegistry(
     {
       ...deps,
@@ -114,7 +120,10 @@ export function createNodeVolumes(
     {
       ...known,
       has,
-      forget: (volume) => replicated.forget(volume),
+      forget: async (volume) => {
+        await nfs.unexport(volume);
+        await replicated.forget(volume);
+      },
       needCopies: async () => void (await pool.btrfs()),
       fill: (volume, bytes, source) => replicated.fill(volume, bytes, source),
     },
@@ -136,7 +145,7 @@ export function createNodeVolumes(
   const usage = new VolumeUsage({ ...known, has, otherUse: (volume) => csi.use(volume) }, nodeName);
   const stateOf = async (volume: string) => {
     if (!(await has(volume))) return 'absent';
-    if (!(await volumeUsers(dataDir)).has(volume)) return 'idle';
+    if (!(await volumesInUse(dataDir)).has(volume)) return 'idle';
     // Without its lease, this node may be cut off from the one that writes now.
     return replicated.leases.holding().has(volume) ? 'used' : 'absent';
   };
@@ -149,6 +158,7 @@ export function createNodeVolumes(
       ...known,
       csi,
       hostPath,
+      mountShared: nfs.mount,
       exclusive: new ExclusiveVolumes(dataDir),
       acquire: async (volume, directory) => {
         await recordUse(directory, volume);
@@ -161,13 +171,15 @@ export function createNodeVolumes(
       snapshotter({ ...known, contents, data: replicated }, nodeName),
       contents,
       usage,
+      nfs,
       ...replicated.services,
       drivers,
       claims,
       volumes,
     ],
     use: (namespace, claim) => usage.of(namespace, claim),
-    handler: (request, response) => transfers(request, response) || archives(request, response),
+    handler: (request, response) =>
+      transfers(request, response) || archives(request, response) || nfs.handler(request, response),
   };
 }
 

@@ -15,6 +15,8 @@ import { UNIT_NAME } from './layout.js';
 import { readOriginalState, readFootprint } from './observe.js';
 import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './footprint.js';
 import { nodeOf } from '../security/ca/has-identity.js';
+import { Ganesha } from '../node/volumes/nfs/ganesha.js';
+import { exportedVolumes, exportsDirectory } from '../node/volumes/replicated/volume-users.js';
 
 export interface RemovalDeps {
   readonly clock: Clock;
@@ -70,6 +72,10 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
       const at = engine.runtime === 'containerd' ? engine.containerdAddress : other;
       say(`no container engine answers at ${at}: skein's containers, if any, were not removed`);
     } else failures.push(`containers: ${(error as Error).message}`);
+  }
+  for (const volume of await exportedVolumes(dataDir)) {
+    const server = new Ganesha(deps, volume, join(exportsDirectory(dataDir), volume));
+    await server.stop().catch((error: Error) => void failures.push(error.message));
   }
   say('removing its network');
   const footprint = await readFootprint(command, await realpath(dataDir).catch(() => dataDir));

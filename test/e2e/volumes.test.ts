@@ -6,6 +6,7 @@ import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eventually } from './harness/wait.js';
+import { loopbackAddressOf, SERVER_PORT, TUNNEL_PORT } from '../../src/node/volumes/nfs/plan.js';
 
 const CLAIM = '/api/v1/namespaces/default/persistentvolumeclaims/data-database-0';
 const POD = '/api/v1/namespaces/default/pods/database-0';
@@ -71,7 +72,7 @@ describe('a database on a volume with copies', function () {
       metadata: { name: 'shared' },
       spec: {
         storageClassName: 'skein-replicated',
-        accessModes: ['ReadWriteOnce'],
+        accessModes: ['ReadWriteMany'],
         resources: { requests: { storage: '10Mi' } },
       },
     });
@@ -106,6 +107,76 @@ describe('a database on a volume with copies', function () {
       return starts.trim().split('\n').length === 4;
     });
     await cluster.kubectlMust(1, ['delete', 'deployment/shared', 'pvc/shared']);
+  });
+
+  // With a client in user space: whether the kernel has one is for `scripts/release-check vm`.
+  it('is joined by a volume that another node reads over NFS, also after its node has handed it over', async () => {
+    const api = await cluster.api(1);
+    const namespace = '/api/v1/namespaces/default';
+    await api.call('POST', '/apis/storage.k8s.io/v1/storageclasses', {
+      metadata: { name: 'nfs' },
+      provisioner: 'volumes.skein.dev',
+      parameters: { nfs: 'true', copies: '1' },
+      volumeBindingMode: 'WaitForFirstConsumer',
+    });
+    await api.call('POST', `${namespace}/persistentvolumeclaims`, {
+      metadata: { name: 'files' },
+      spec: { storageClassName: 'nfs', accessModes: ['ReadWriteMany'], resources: { requests: { storage: '10Mi' } } },
+    });
+    const run = (name: string, host: number) =>
+      api.call('POST', `${namespace}/pods`, {
+        metadata: { name },
+        spec: {
+          nodeSelector: { 'kubernetes.io/hostname': `h${host}` },
+          terminationGracePeriodSeconds: 0,
+          volumes: [{ name: 'files', persistentVolumeClaim: { claimName: 'files' } }],
+          containers: [
+            {
+              name: 'c',
+              image: 'busybox:skein',
+              command: ['sleep', '600'],
+              volumeMounts: [{ name: 'files', mountPath: '/files' }],
+            },
+          ],
+        },
+      });
+    await run('writer', 1);
+    const { value: volume } = await eventually('there is a copy', 60_000, async () => {
+      const { spec, status } = await api.get(`${namespace}/persistentvolumeclaims/files`);
+      return status.conditions?.some(({ reason }: Json) => reason === 'CopyFollows') ? spec.volumeName : undefined;
+    });
+    const { metadata } = await api.get(`/api/v1/persistentvolumes/${volume}`);
+    const [copy, client] = metadata.annotations['volumes.skein.dev/copies'] === 'h1,h2' ? [2, 3] : [3, 2];
+    await run('reader', client);
+    const url = (port: number) => `nfs://${loopbackAddressOf(volume)}//note?version=4&nfsport=${port}`;
+    const reads = (text: string) =>
+      eventually(`h${client} reads "${text}"`, 60_000, async () => {
+        const { stdout } = await cluster.lab.exec(client, ['timeout', '10', 'nfs-cat', url(TUNNEL_PORT)]);
+        return stdout === `${text}\n`;
+      });
+    const write = (text: string) =>
+      cluster.kubectlMust(1, ['exec', 'writer', '--', 'sh', '-c', `echo ${text} >/files/note`]);
+    await cluster.kubectlMust(1, ['wait', 'pod/writer', '--for=condition=Ready', '--timeout=60s']);
+    await write('first');
+    await reads('first');
+    const asNobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', 'timeout', '2', 'nfs-cat'];
+    assert.equal((await cluster.lab.exec(client, [...asNobody, url(TUNNEL_PORT)])).stdout, '');
+    assert.equal((await cluster.lab.exec(1, [...asNobody, url(SERVER_PORT)])).stdout, '');
+
+    await write('last');
+    await cluster.kubectlMust(1, ['cordon', 'h1']);
+    await cluster.kubectlMust(1, ['delete', 'pod/writer']);
+    await eventually('the copy has the volume', 60_000, async () => {
+      const { spec } = await api.get(`/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/volume-${volume}`);
+      return spec.holderIdentity === `h${copy}`;
+    });
+    await reads('last');
+    await cluster.kubectlMust(1, ['uncordon', 'h1']);
+    await cluster.kubectlMust(1, ['delete', 'pod/reader', 'pvc/files']);
+    await eventually('the server has ended', 60_000, async () => {
+      const { code, stdout } = await cluster.lab.exec(copy, ['ss', '-Hltn', `sport = :${SERVER_PORT}`]);
+      return code === 0 && stdout === '';
+    });
   });
 
   it('runs on when its machine is cut off, never on both, and has all rows but those that its claim told', async () => {

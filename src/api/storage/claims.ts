@@ -21,6 +21,21 @@ export const SKEIN_DRIVER = 'volumes.skein.dev';
 /** Attribute of volumes of {@link SKEIN_DRIVER} that are plain directories by their class: no size, no copies, no snapshots. */
 export const DIRECTORY = 'directory';
 
+/** Attribute of volumes of {@link SKEIN_DRIVER} that pods on other nodes mount over NFS. */
+export const NFS = 'nfs';
+
+export const isSharedOverNfs = ({ spec }: DeepReadonly<PersistentVolume>): boolean =>
+  spec?.csi?.driver === SKEIN_DRIVER && spec.csi.volumeAttributes?.[NFS] === 'true';
+
+/** Whether the volume that this class makes for this claim is shared over NFS. One that only a single node may use is not. */
+export const willBeSharedOverNfs = (
+  { spec }: DeepReadonly<PersistentVolumeClaim>,
+  storageClass: DeepReadonly<StorageClass> | undefined,
+): boolean =>
+  storageClass?.provisioner === SKEIN_DRIVER &&
+  storageClass.parameters?.[NFS] === 'true' &&
+  (spec?.accessModes ?? []).some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany');
+
 /** Holds a PersistentVolume of {@link SKEIN_DRIVER} until its machine has dealt with the data. */
 export const DATA_FINALIZER = 'volumes.skein.dev/data';
 
@@ -104,6 +119,7 @@ export function fitsNode(
   volume: DeepReadonly<PersistentVolume>,
   node: { readonly name: string; readonly labels: Readonly<Record<string, string>> },
 ): boolean {
+  if (isSharedOverNfs(volume)) return true;
   if (annotationOf(volume, COPIES) !== undefined) return nodesOfVolume(volume).includes(node.name);
   const required = volume.spec?.nodeAffinity?.required;
   if (!required) return true;
@@ -125,6 +141,13 @@ export function nodesOfVolume(volume: DeepReadonly<PersistentVolume>): string[] 
   return (spec?.nodeAffinity?.required?.nodeSelectorTerms ?? []).flatMap(({ matchExpressions = [] }) =>
     matchExpressions.flatMap(({ key, values = [] }) => (key === 'kubernetes.io/hostname' ? values : [])),
   );
+}
+
+/** Nodes with an up-to-date copy; those that are behind only when no other is alive. */
+export function usableCopies(volume: PersistentVolume, isAlive: (node: string) => boolean): string[] {
+  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+  const current = nodesOfVolume(volume).filter((home) => !behind.includes(home));
+  return current.some(isAlive) ? current : nodesOfVolume(volume);
 }
 
 const storageOf = (amounts: Readonly<Record<string, string | number | undefined>> | undefined): Quantity =>

@@ -231,6 +231,18 @@ describe('a worker', () => {
       await assert.rejects(own.delete(PERSISTENTVOLUMES, '', name), isForbidden);
     });
 
+    it('mounts it over NFS only while one of its pods uses it', async () => {
+      const { w1, w2 } = cluster;
+      await cluster.as(w1).create(PERSISTENTVOLUMES, volume);
+      const { namespace = '', name: claimName = '' } = volume.spec?.claimRef ?? {};
+      await cluster.client.patch(PERSISTENTVOLUMECLAIMS, namespace, claimName, 'merge', { spec: { volumeName: name } });
+      const rights = () => ['', '/connection'].map((rest) => mayTransfer(w2, 'POST', `/skein/v1/nfs/${name}${rest}`));
+      assert.deepEqual(rights(), [false, false]);
+      await cluster.runPod('reader', 'w2', mounting({ persistentVolumeClaim: { claimName } }));
+      assert.deepEqual(rights(), [true, true]);
+      assert.ok(!mayTransfer(w2, 'POST', '/skein/v1/nfs/pvc-of-another'));
+    });
+
     it('takes its lease and sends its copies, which another worker cannot', async () => {
       const { w1, w2 } = cluster;
       await cluster.as(w1).create(PERSISTENTVOLUMES, volume);

@@ -1,6 +1,6 @@
 /** Pods go where their volumes are, or where these can be bound or made (upstream's VolumeBinding). */
 import { claimNamesOf } from '../../../api/storage/claims.js';
-import { besideUsers, offerOf, reachOf, readPodClaims } from '../volumes/pod-claims.js';
+import { awaitedClaim, besideUsers, offerOf, reachOf, readPodClaims } from '../volumes/pod-claims.js';
 import type { VolumeLister } from '../volumes/volume-view.js';
 import { OK, refuse, type Filter } from './filter.js';
 
@@ -27,6 +27,12 @@ export const volumeBinding = (view: VolumeLister, isAlive: (node: string) => boo
     const usersOf = (claim: string) =>
       state.matching(namespace, `users of claim ${claim}`, (other) => claimNamesOf(other.pod).includes(claim))
         .nodeNames;
+    const awaited = awaitedClaim(claims, view, (claim) => usersOf(claim).some(isAlive));
+    if (awaited) {
+      const barred = `waiting for the volume of persistentvolumeclaim "${awaited.metadata.name}" to be provisioned`;
+      const refusal = refuse(barred, false);
+      return { check: () => refusal, barred };
+    }
     const beside = besideUsers(claims, view, usersOf, isAlive);
     return {
       check: (node) => {

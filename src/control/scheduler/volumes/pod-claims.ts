@@ -8,15 +8,16 @@ import {
   ANNOTATION,
   annotationOf,
   claimNameOf,
-  BEHIND,
   COPIES,
   foreignClaimText,
-  nodesOfVolume,
   isFullyBound,
   isReservedFor,
   requestOf,
   SKEIN_DRIVER,
+  isSharedOverNfs,
+  usableCopies,
   waitsForConsumer,
+  willBeSharedOverNfs,
 } from '../../../api/storage/claims.js';
 import { findMatchingVolume } from '../../../api/storage/match.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
@@ -131,6 +132,7 @@ export function reachOf(
   isAlive: (node: string) => boolean,
 ): NodePredicate | undefined {
   const rules = volumes.flatMap((volume) => {
+    if (isSharedOverNfs(volume)) return [];
     if (annotationOf(volume, COPIES) !== undefined) {
       const homes = new Set(usableCopies(volume, isAlive));
       return [[(node: SelectableNode) => homes.has(node.name)]];
@@ -140,13 +142,6 @@ export function reachOf(
   });
   if (rules.length === 0) return undefined;
   return (node) => rules.every((terms) => terms.some((matches) => matches(node)));
-}
-
-/** Nodes with an up-to-date copy; those that are behind only when no other is alive. */
-function usableCopies(volume: PersistentVolume, isAlive: (node: string) => boolean): string[] {
-  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
-  const current = nodesOfVolume(volume).filter((home) => !behind.includes(home));
-  return current.some(isAlive) ? current : nodesOfVolume(volume);
 }
 
 /**
@@ -161,7 +156,7 @@ export function besideUsers(
   isAlive: (node: string) => boolean,
 ): ReadonlySet<string> | undefined {
   const ofReplicated = bound
-    .filter((volume) => annotationOf(volume, COPIES) !== undefined)
+    .filter((volume) => annotationOf(volume, COPIES) !== undefined && !isSharedOverNfs(volume))
     .map((volume) => {
       const copies = usableCopies(volume, isAlive);
       return usersOf(volume.spec?.claimRef?.name ?? '').filter((node) => copies.includes(node));
@@ -174,3 +169,14 @@ export function besideUsers(
     .filter((nodes) => nodes.length > 0);
   return first && new Set(first.filter((node) => others.every((nodes) => nodes.includes(node))));
 }
+
+/** A claim whose volume is being made for another pod, and will then be usable on every node: this pod need not join that one. */
+export const awaitedClaim = (
+  { open }: PodClaims,
+  view: VolumeLister,
+  isInUse: (claim: string) => boolean,
+): PersistentVolumeClaim | undefined =>
+  open.find(
+    (claim) =>
+      willBeSharedOverNfs(claim, view.classes.get('', storageClassOf(claim))) && isInUse(claim.metadata.name ?? ''),
+  );

@@ -3,7 +3,7 @@
  *
  * | source of the PersistentVolume | what the pod gets |
  * |---|---|
- * | `csi`, driver `volumes.skein.dev` | the volume of this machine's pool, as it is |
+ * | `csi`, driver `volumes.skein.dev` | the volume of this machine's pool, as it is; an NFS mount if it is shared and on another node |
  * | `hostPath`, `local` | that directory; with volumeMode `Block` that device, of `local` |
  * | `nfs` | a mount below the pod's own directory |
  * | `csi`, another driver | what the driver publishes |
@@ -21,6 +21,7 @@ import {
   foreignClaimText,
   isFullyBound,
   isReservedFor,
+  isSharedOverNfs,
   SKEIN_DRIVER,
 } from '../../../api/storage/claims.js';
 import type {
@@ -65,6 +66,12 @@ export interface ClaimVolumesDeps {
   readonly acquire: (volume: string, directory: string) => Promise<void>;
   /** When this node last ended who writes to a volume; 0: never. */
   readonly endedAtMs: (volume: string) => Promise<number>;
+  /** Mounts a volume that is shared over NFS; undefined if this node is to have it itself. Absent where pods have no files. */
+  readonly mountShared?: (
+    volume: string,
+    mountOptions: readonly string[],
+    directory: string,
+  ) => Promise<string | undefined>;
   /** Gives a ReadWriteOncePod volume to one pod. Absent where pods have no files. */
   readonly exclusive?: Pick<ExclusiveVolumes, 'take'>;
   /** Absent where there are no third-party CSI drivers. */
@@ -100,9 +107,18 @@ export class ClaimVolumes implements ClaimMounter {
       if (!bound.spec.local) throw new VolumeError(`volume ${bound.metadata.name} is not a block device`);
       return { path: await this.deps.hostPath({ path: bound.spec.local.path, type: 'BlockDevice' }), readOnly };
     }
+    if (isSharedOverNfs(bound)) {
+      const remote = await this.deps.mountShared?.(
+        bound.metadata.name ?? '',
+        bound.spec?.mountOptions ?? [],
+        directory,
+      );
+      if (remote !== undefined) return { path: remote, readOnly };
+    }
     const path = await this.pathOf(bound, directory);
     const security = pod.spec?.securityContext;
-    const owned = bound.spec?.hostPath === undefined && bound.spec?.nfs === undefined && !readOnly;
+    const owned =
+      bound.spec?.hostPath === undefined && bound.spec?.nfs === undefined && !isSharedOverNfs(bound) && !readOnly;
     if (owned && security) await applyFsGroup(path, security, join(directory, 'owned'));
     return { path, readOnly };
   }

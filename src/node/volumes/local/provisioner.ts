@@ -32,10 +32,12 @@ import {
   DATA_FINALIZER,
   DIRECTORY,
   grantedOf,
+  NFS,
   nodesOfVolume,
   isFullyBound,
   requestOf,
   SKEIN_DRIVER,
+  willBeSharedOverNfs,
 } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
@@ -74,7 +76,6 @@ const SWEEP_MS = 10 * 60_000;
 /** A claim that is to grow is looked at again after so long, in milliseconds, while its volume is elsewhere. */
 const LOOK_MS = 5_000;
 const RESTORE_LOOK_MS = 1_000;
-const MODES: ReadonlySet<string> = new Set(['ReadWriteOnce', 'ReadWriteOncePod']);
 
 export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Controller {
   const { client, pool, claims, volumes, log } = deps;
@@ -274,8 +275,6 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   return controller;
 }
 
-export { volumeFor };
-
 const nameFor = ({ metadata }: PersistentVolumeClaim) => `pvc-${metadata.uid}`;
 
 const grows = (claim: PersistentVolumeClaim) =>
@@ -286,8 +285,6 @@ function check({ spec }: PersistentVolumeClaim): void {
   if (spec?.selector) throw refuse('claim Selector is not supported');
   if (spec?.volumeMode === 'Block')
     throw refuse('volumes of this class are file systems: volumeMode Block is not supported');
-  const other = spec?.accessModes?.find((mode) => !MODES.has(mode));
-  if (other) throw refuse(`only the access modes ReadWriteOnce and ReadWriteOncePod are supported, not ${other}`);
 }
 
 interface Parameters {
@@ -302,12 +299,14 @@ const MAX_SYNC_SECONDS = 3_600;
 
 /** What a class says of its volumes. Throws {@link PoolError} for what nobody understands. */
 export function readParameters({ parameters = {} }: StorageClass): Parameters {
-  const { copies = '0', syncSeconds = '5', directory = 'false', ...others } = parameters;
+  const { copies = '0', syncSeconds = '5', directory = 'false', nfs = 'false', ...others } = parameters;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
-    throw new PoolError('ERR_POOL', `unknown parameter ${unknown}: there are copies, syncSeconds and directory`);
-  if (directory !== 'true' && directory !== 'false')
-    throw new PoolError('ERR_POOL', `the parameter directory must be true or false, not ${directory}`);
+    throw new PoolError('ERR_POOL', `unknown parameter ${unknown}: there are copies, syncSeconds, directory and nfs`);
+  for (const [name, value] of Object.entries({ directory, nfs })) {
+    if (value !== 'true' && value !== 'false')
+      throw new PoolError('ERR_POOL', `the parameter ${name} must be true or false, not ${value}`);
+  }
   const read = (name: string, text: string, least: number, most: number) => {
     const value = Number(text);
     if (/^\d+$/.test(text) && value >= least && value <= most) return value;
@@ -329,13 +328,20 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
   };
 }
 
-function volumeFor(
-  { metadata, spec }: PersistentVolumeClaim,
+export function volumeFor(
+  claim: PersistentVolumeClaim,
   name: string,
-  { metadata: { name: className = '' }, reclaimPolicy = 'Delete', mountOptions }: StorageClass,
+  storageClass: StorageClass,
   { copies, syncSeconds, isDirectory }: Parameters,
   nodeName: string,
 ): PersistentVolume {
+  const { metadata, spec } = claim;
+  const { reclaimPolicy = 'Delete', mountOptions } = storageClass;
+  const volumeAttributes = {
+    ...(copies > 0 ? { copies: String(copies), syncSeconds: String(syncSeconds) } : {}),
+    ...(isDirectory ? { [DIRECTORY]: 'true' } : {}),
+    ...(willBeSharedOverNfs(claim, storageClass) ? { [NFS]: 'true' } : {}),
+  };
   const { namespace = '', name: claimName = '', uid = '', resourceVersion = '' } = metadata;
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In' as const, values: [nodeName] }];
   return {
@@ -351,25 +357,15 @@ function volumeFor(
       accessModes: [...(spec?.accessModes ?? [])],
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name: claimName, uid, resourceVersion },
       persistentVolumeReclaimPolicy: reclaimPolicy,
-      storageClassName: className,
+      storageClassName: storageClass.metadata.name ?? '',
       volumeMode: 'Filesystem',
       ...(mountOptions ? { mountOptions } : {}),
-      ...(copies > 0
-        ? {
-            csi: {
-              driver: SKEIN_DRIVER,
-              volumeHandle: name,
-              volumeAttributes: { copies: String(copies), syncSeconds: String(syncSeconds) },
-            },
-          }
-        : {
-            csi: {
-              driver: SKEIN_DRIVER,
-              volumeHandle: name,
-              ...(isDirectory ? { volumeAttributes: { [DIRECTORY]: 'true' } } : {}),
-            },
-            nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } },
-          }),
+      csi: {
+        driver: SKEIN_DRIVER,
+        volumeHandle: name,
+        ...(Object.keys(volumeAttributes).length > 0 ? { volumeAttributes } : {}),
+      },
+      ...(copies > 0 ? {} : { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } }),
     },
   };
 }

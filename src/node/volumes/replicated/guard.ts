@@ -98,11 +98,7 @@ export class VolumeGuard {
 
   /** Resolves when nobody on this machine writes to the volume any more. */
   async end(volume: string): Promise<void> {
-    checkVolumeName(volume);
-    // Without the note they only start again later: no reason to let them write on.
-    await mkdir(this.directory, { recursive: true, mode: 0o700 })
-      .then(() => writeFile(this.endedFile(volume), ''))
-      .catch(() => undefined);
+    await this.noteEnd(volume);
     const subvolume = await this.deps.subvolumeOf(volume);
     const frozen = subvolume === undefined ? Promise.resolve() : this.freeze(subvolume, true);
     // Whether it could be frozen or not, nobody goes on.
@@ -113,6 +109,20 @@ export class VolumeGuard {
       await runOrThrow(this.deps.command, '/bin/sh', guardArguments(...work));
     }
     await frozen;
+  }
+
+  /** Kills the processes whose mounts match, and leaves the volume itself as it is. */
+  async kill(volume: string, mounts: string): Promise<void> {
+    await this.noteEnd(volume);
+    await runOrThrow(this.deps.command, '/bin/sh', guardArguments('end', mounts));
+  }
+
+  private async noteEnd(volume: string): Promise<void> {
+    checkVolumeName(volume);
+    // Without the note they only start again later: no reason to let them write on.
+    await mkdir(this.directory, { recursive: true, mode: 0o700 })
+      .then(() => writeFile(this.endedFile(volume), ''))
+      .catch(() => undefined);
   }
 
   private frozenFile(volume: string): string {

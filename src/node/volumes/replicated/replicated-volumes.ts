@@ -24,7 +24,7 @@ import { Replicator, settingsOf } from './replicator.js';
 import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
 import { fetchFrom, ONLY, Refused, sendTo, type NodeRequest, type Receiver } from './transfer.js';
-import { volumeUsers } from './volume-users.js';
+import { volumesInUse } from './volume-users.js';
 import { WriteLeases } from './write-leases.js';
 import { poolWriters } from './writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
@@ -130,7 +130,7 @@ export class ReplicatedVolumes implements Receiver {
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
         },
         isHere: async (volume) => (await pool.find(volume)) !== undefined,
-        used: async () => new Set((await volumeUsers(dataDir)).keys()),
+        used: () => volumesInUse(dataDir),
         onLag: (volume, behindMs) => this.tell(volume, behindMs),
       },
       node,
@@ -143,6 +143,19 @@ export class ReplicatedVolumes implements Receiver {
   /** See {@link VolumeGuard.endedAtMs}. */
   endedAtMs(volume: string): Promise<number> {
     return this.guard.endedAtMs(volume);
+  }
+
+  /** See {@link VolumeGuard.kill}. */
+  killUsers(volume: string, mounts: string): Promise<void> {
+    return this.guard.kill(volume, mounts);
+  }
+
+  get leasesSynced(): Promise<void> {
+    return this.informer.synced;
+  }
+
+  leaseOf(volume: string): Lease | undefined {
+    return this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
   }
 
   async list(volume: string) {

@@ -127,14 +127,14 @@ export async function fetchFrom(request: NodeRequest, node: string, path: string
   return response;
 }
 
-const responseOf = (request: ClientRequest) =>
+export const responseOf = (request: ClientRequest) =>
   new Promise<IncomingMessage>((resolve, reject) => {
     request.once('response', resolve);
     request.once('timeout', () => request.destroy(new Error('request timed out')));
     request.once('error', reject);
   });
 
-async function textOf(response: IncomingMessage): Promise<string> {
+export async function textOf(response: IncomingMessage): Promise<string> {
   let text = '';
   for await (const chunk of response) {
     text += String(chunk);

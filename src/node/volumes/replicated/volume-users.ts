@@ -1,6 +1,6 @@
 /** Which pods of this machine write to which replicated volume: told by a file in the pod's directory, which outlives the agent and goes with the pod. */
-import { readdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 
 const FILE = 'volume';
 
@@ -8,18 +8,35 @@ const FILE = 'volume';
 export const recordUse = (directory: string, volume: string, file = FILE): Promise<void> =>
   writeFile(join(directory, file), volume);
 
-/** Uids of pods by volume. */
-export async function volumeUsers(dataDir: string, file = FILE): Promise<Map<string, string[]>> {
-  const users = new Map<string, string[]>();
+export const forgetUse = (directory: string, file = FILE): Promise<void> => rm(join(directory, file), { force: true });
+
+/** The directories that {@link recordUse} was given, by volume. */
+export async function usingDirectories(dataDir: string, file = FILE): Promise<Map<string, string[]>> {
+  const using = new Map<string, string[]>();
   for (const uid of await entries(join(dataDir, 'pods'))) {
     const claims = join(dataDir, 'pods', uid, 'volumes', 'kubernetes.io~claim');
     for (const name of await entries(claims)) {
       const volume = await readFile(join(claims, name, file), 'utf8').catch(() => '');
-      if (volume) users.set(volume, [...(users.get(volume) ?? []), uid]);
+      if (volume) using.set(volume, [...(using.get(volume) ?? []), join(claims, name)]);
     }
   }
-  return users;
+  return using;
 }
+
+/** Uids of pods by volume. */
+export async function volumeUsers(dataDir: string, file = FILE): Promise<Map<string, string[]>> {
+  const uidOf = (directory: string) => basename(join(directory, '../../..'));
+  return new Map([...(await usingDirectories(dataDir, file))].map(([volume, places]) => [volume, places.map(uidOf)]));
+}
+
+/** Has a directory for each volume that this node serves over NFS. */
+export const exportsDirectory = (dataDir: string): string => join(dataDir, 'volumes', 'nfs');
+
+export const exportedVolumes = (dataDir: string): Promise<string[]> => entries(exportsDirectory(dataDir));
+
+/** By pods of this machine, or over NFS by those of others. */
+export const volumesInUse = async (dataDir: string): Promise<ReadonlySet<string>> =>
+  new Set([...(await volumeUsers(dataDir)).keys(), ...(await exportedVolumes(dataDir))]);
 
 const entries = (path: string) =>
   readdir(path).catch((error: NodeJS.ErrnoException) => {

@@ -20,6 +20,8 @@ const transfer = (verb: string, resource: string, name = ''): Transfer => ({
 /** `target` is the normalized path and query. Undefined for everything else, upgraded connections included. */
 export function transferOf(method: string | undefined, target = '/'): Transfer | undefined {
   const { pathname, searchParams } = new URL(target, 'https://node');
+  const mounted = /^\/skein\/v1\/nfs\/([\w.-]+)(?:\/connection)?$/.exec(target)?.[1];
+  if (method === 'POST' && mounted !== undefined) return transfer('create', 'mounts', mounted);
   if (method === 'POST') return pathname === '/skein/policy/pods' ? transfer('create', 'announcements') : undefined;
   const volume = /^\/skein\/v1\/volumes\/([\w.-]+)(?:\/[\d.]+|\/as\/clone-[\w.-]+)?$/.exec(target)?.[1];
   if (method === 'PUT') return volume === undefined ? undefined : transfer('update', 'volumes', volume);

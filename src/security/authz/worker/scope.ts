@@ -42,6 +42,8 @@ export class WorkerScope {
   readonly objects = new Map<string, KubeObject | undefined>();
   /** Names of the volumes that the node holds or mounts. */
   readonly volumes = new Set<string>();
+  /** Those that its pods use. */
+  readonly mounted = new Set<string>();
   /** Volumes and snapshots, by their names on disk, whose data the node has and may send to another. */
   readonly held = new Set<string>();
   /** Those that a new volume of the node begins with. */
@@ -91,6 +93,7 @@ export class WorkerScope {
     for (const name of claims) {
       const volume = this.volumeOf(this.add<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name));
       if (!volume) continue;
+      this.mounted.add(volume.metadata.name ?? '');
       this.addVolume(volume.metadata.name ?? '');
       const { nodePublishSecretRef, nodeStageSecretRef, nodeExpandSecretRef } = volume.spec?.csi ?? {};
       for (const secret of [nodePublishSecretRef, nodeStageSecretRef, nodeExpandSecretRef]) {

@@ -109,6 +109,8 @@ export class WorkerAuthorizer implements Authorizer {
         const { held, sources } = scope();
         return allowIf(held.has(name) || (verb === 'get' && sources.has(name)));
       }
+      case `mounts.${TRANSFER_GROUP}`:
+        return allowIf(scope().mounted.has(name));
       case `archives.${TRANSFER_GROUP}`:
       case `announcements.${TRANSFER_GROUP}`:
         return ALLOW;

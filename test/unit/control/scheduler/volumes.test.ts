@@ -93,6 +93,33 @@ describe('the scheduler and volumes', () => {
     await until('placed', () => nodeOf('web') === selected);
   });
 
+  it('places a pod on another node than the first once their volume, shared over NFS, is made', async () => {
+    const accessModes = ['ReadWriteMany' as const];
+    const on = (name: string, host: string) => {
+      const pod = podWith(name, 'data');
+      const nodeSelector = { 'kubernetes.io/hostname': host };
+      client.seed<Pod>(PODS, { ...pod, spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeSelector } });
+    };
+    client.seed<StorageClass>(STORAGECLASSES, storageClass('shared', { parameters: { nfs: 'true' } }));
+    client.seed<PersistentVolumeClaim>(
+      PERSISTENTVOLUMECLAIMS,
+      claim('data', '1Gi', { storageClassName: 'shared', accessModes }),
+    );
+    on('first', 'a');
+    await until('selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] === 'a');
+    on('second', 'b');
+    await until('waiting', () =>
+      /waiting for the volume of persistentvolumeclaim "data"/.test(refusal('second') ?? ''),
+    );
+    const csi = { driver: 'volumes.skein.dev', volumeHandle: 'v', volumeAttributes: { nfs: 'true' } };
+    client.seed<PersistentVolume>(
+      PERSISTENTVOLUMES,
+      volume('v', '1Gi', { ...onNode('a'), ...refersTo('data'), accessModes, csi }),
+    );
+    await bind('data', 'v');
+    await until('placed', () => nodeOf('first') === 'a' && nodeOf('second') === 'b');
+  });
+
   describe('with a replicated volume', () => {
     const on = (nodeName: string, metadata: Partial<Pod['metadata']> = {}) => {
       const pod = podWith('old', 'data');

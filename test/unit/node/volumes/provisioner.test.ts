@@ -42,6 +42,7 @@ describe('volumes of a machine', () => {
     const others = [persistentVolumeController(h), volumeProtectionController(h)];
     await h.client.create(NODES, { metadata: { name: 'h1' } });
     await h.client.create(STORAGECLASSES, storageClass('local'));
+    await h.client.create(STORAGECLASSES, storageClass('nfs', { parameters: { nfs: 'true' } }));
     await h.client.create(STORAGECLASSES, storageClass('odd', { parameters: { size: 'large' } }));
     const both = { copies: '1', directory: 'true' };
     await h.client.create(STORAGECLASSES, storageClass('both', { parameters: both }));
@@ -183,12 +184,28 @@ describe('volumes of a machine', () => {
     assert.deepEqual(volume.spec?.csi?.volumeAttributes, { directory: 'true' });
   });
 
+  it('take every access mode, and are shared over NFS if their class and their claim both say so', async () => {
+    for (const [storageClassName, mode, attributes] of [
+      ['local', 'ReadWriteMany', undefined],
+      ['nfs', 'ReadWriteOnce', undefined],
+      ['nfs', 'ReadWriteMany', { nfs: 'true' }],
+      ['nfs', 'ReadOnlyMany', { nfs: 'true' }],
+    ] as const) {
+      const made = await make(`${storageClassName}-${mode.toLowerCase()}`, '1Mi', {
+        storageClassName,
+        accessModes: [mode],
+      });
+      const { spec } = await h.client.get<PersistentVolume>(PERSISTENTVOLUMES, '', made.spec?.volumeName ?? '');
+      assert.deepEqual([spec?.accessModes, spec?.csi?.volumeAttributes], [[mode], attributes]);
+    }
+  });
+
   it('say what they cannot do', async () => {
-    await make('shared', '1Gi', { accessModes: ['ReadWriteMany'] });
+    await make('device', '1Gi', { volumeMode: 'Block' });
     await make('odd', '1Gi', { storageClassName: 'odd' });
     await make('both', '1Gi', { storageClassName: 'both' });
     const texts = (await said('ProvisioningFailed')).join('\n');
-    assert.match(texts, /only the access modes ReadWriteOnce and ReadWriteOncePod are supported, not ReadWriteMany/);
+    assert.match(texts, /volumeMode Block is not supported/);
     assert.match(texts, /unknown parameter size/);
     assert.match(texts, /the parameters copies and directory exclude each other/);
     assert.equal(pool.volumes.size, 0);

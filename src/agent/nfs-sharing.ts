@@ -1,0 +1,62 @@
+/** Loads the sharing of volumes over NFS once a volume needs it. */
+import type { Service } from '../base/lifecycle.js';
+import { errorText } from '../base/log.js';
+import { isSharedOverNfs } from '../api/storage/claims.js';
+import type { Node, PersistentVolume } from '../api/types/core-v1.js';
+import type { Informer } from '../client/informer.js';
+import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
+import { NFS_PATH } from '../node/volumes/nfs/protocol.js';
+import type { NfsSharing, NfsSharingDeps } from '../node/volumes/nfs/sharing.js';
+import { exportedVolumes } from '../node/volumes/replicated/volume-users.js';
+
+export interface LazyNfsSharing extends Service {
+  readonly handler: ExtraHandler;
+  readonly mount: NfsSharing['mounts']['mount'];
+  /** Stops serving a volume that is to be deleted. */
+  readonly unexport: (volume: string) => Promise<void>;
+}
+
+export function lazyNfsSharing(
+  deps: NfsSharingDeps & {
+    readonly volumes: Informer<PersistentVolume>;
+    readonly nodes: Informer<Node>;
+    readonly leasesSynced: Promise<void>;
+  },
+  nodeName: string,
+  dataDir: string,
+): LazyNfsSharing {
+  let loading: Promise<NfsSharing> | undefined;
+  let sharing: NfsSharing | undefined;
+  let isStopped = false;
+  const load = () =>
+    (loading ??= (async () => {
+      const module = await import('../node/volumes/nfs/sharing.js');
+      // Until then every volume seems to be gone, and its server would be stopped.
+      await Promise.all([deps.volumes.synced, deps.nodes.synced, deps.leasesSynced]);
+      sharing = new module.NfsSharing(deps, nodeName, dataDir);
+      if (isStopped) sharing.stop();
+      return sharing;
+    })());
+  const begin = () =>
+    void load().catch((error: unknown) => deps.log.error('failed to load NFS sharing', { error: errorText(error) }));
+  return {
+    name: 'volumes/nfs',
+    async start() {
+      deps.volumes.addHandler({ onUpsert: (volume) => (isSharedOverNfs(volume) ? begin() : undefined) });
+      if ((await exportedVolumes(dataDir)).length > 0) begin();
+    },
+    stop() {
+      isStopped = true;
+      return Promise.resolve(sharing?.stop());
+    },
+    handler(request, response) {
+      if (!request.url?.startsWith(NFS_PATH)) return false;
+      load()
+        .then(({ exports }) => exports.answer(request, response))
+        .catch(() => response.destroy());
+      return true;
+    },
+    mount: async (...args) => (await load()).mounts.mount(...args),
+    unexport: async (volume) => (await loading)?.exports.remove(volume),
+  };
+}

@@ -1,0 +1,108 @@
+/** The volumes that this node serves over NFS: each from the first request for it until no client has been connected for a while. */
+import { mkdir, rm } from 'node:fs/promises';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { Clock } from '../../../base/clock.js';
+import { errorText } from '../../../base/log.js';
+import type { Command } from '../../../host/command.js';
+import { KeyedMutex } from '../keyed-mutex.js';
+import { checkVolumeName } from '../pool/volume-pool.js';
+import { exportedVolumes, exportsDirectory } from '../replicated/volume-users.js';
+import { Ganesha } from './ganesha.js';
+import { CONNECTION, NFS_PATH, TERM_HEADER } from './protocol.js';
+
+export interface NfsExportsDeps {
+  readonly clock: Clock;
+  readonly command: Command;
+  /** Why this node does not serve the volume; undefined if it may. */
+  readonly refusal: (volume: string) => Promise<string | undefined>;
+  /** Resolves when this node has the volume's files and may write to them. */
+  readonly open: (volume: string) => Promise<{ readonly path: string; readonly term: number }>;
+}
+
+interface Served {
+  readonly server: Ganesha;
+  readonly connections: Set<Socket>;
+  usedMs: number;
+}
+
+/** Longer than a client's agent takes to restart. */
+const IDLE_MS = 120_000;
+
+export class NfsExports {
+  private readonly served = new Map<string, Served>();
+  private readonly turns = new KeyedMutex();
+
+  constructor(
+    private readonly deps: NfsExportsDeps,
+    private readonly dataDir: string,
+  ) {}
+
+  async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const [volume = '', rest] = (request.url ?? '').slice(NFS_PATH.length).split('/');
+    if (request.method !== 'POST' || (rest ?? CONNECTION) !== CONNECTION) return void response.writeHead(400).end();
+    try {
+      const { served, term } = await this.turns.take(volume, () => this.serve(volume));
+      const headers = { [TERM_HEADER]: String(term) };
+      if (rest === undefined) return void response.writeHead(200, headers).end();
+      const socket = await served.server.connect();
+      served.connections.add(socket);
+      response.writeHead(200, headers).flushHeaders();
+      // Either side may end a connection at any time, and the client then makes another.
+      await Promise.race([pipeline(request, socket), pipeline(socket, response)]).catch(() => undefined);
+      served.connections.delete(socket);
+      socket.destroy();
+      response.destroy();
+    } catch (error) {
+      response.writeHead(409, { connection: 'close' }).end(errorText(error));
+    }
+  }
+
+  /** Stops the servers that nobody uses or that may not run here, also those of an earlier agent. */
+  async sweep(): Promise<void> {
+    const nowMs = this.deps.clock.monotonicMs();
+    for (const volume of await exportedVolumes(this.dataDir)) {
+      const served = this.servedOf(volume);
+      if (served.connections.size > 0) served.usedMs = nowMs;
+      if (nowMs - served.usedMs >= IDLE_MS || (await this.deps.refusal(volume)) !== undefined)
+        await this.remove(volume);
+    }
+  }
+
+  remove(volume: string): Promise<void> {
+    return this.turns.take(volume, async () => {
+      await this.servedOf(volume).server.stop();
+      this.served.delete(volume);
+      await rm(this.directoryOf(volume), { recursive: true, force: true });
+    });
+  }
+
+  private async serve(volume: string): Promise<{ served: Served; term: number }> {
+    const refusal = await this.deps.refusal(volume);
+    if (refusal !== undefined) throw new Error(refusal);
+    const served = this.servedOf(volume);
+    served.usedMs = this.deps.clock.monotonicMs();
+    // The directory keeps the write lease here, as a pod's does.
+    await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
+    const { path, term } = await this.deps.open(volume);
+    await served.server.serve(path, term);
+    return { served, term };
+  }
+
+  private servedOf(volume: string): Served {
+    const served = this.served.get(volume) ?? {
+      server: new Ganesha(this.deps, volume, this.directoryOf(volume)),
+      connections: new Set(),
+      usedMs: this.deps.clock.monotonicMs(),
+    };
+    this.served.set(volume, served);
+    return served;
+  }
+
+  private directoryOf(volume: string): string {
+    checkVolumeName(volume);
+    return join(exportsDirectory(this.dataDir), volume);
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * The NFS server of one volume: an NFS-Ganesha daemon on a loopback address. It outlives the agent, so that clients keep their locks. It
+ * sees the volume through a bind mount in a mount namespace of its own, by which the volume's guard knows it as a writer.
+ */
+import { once } from 'node:events';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import type { Clock } from '../../../base/clock.js';
+import { runOrThrow, type Command } from '../../../host/command.js';
+import { VolumeError } from '../volume-error.js';
+import { exportPathIn, ganeshaConfig } from './ganesha-config.js';
+import { CLIENT_PORTS, loopbackAddressOf, SERVER_PORT } from './plan.js';
+
+const START_MS = 30_000;
+const STOP_MS = 10_000;
+const POLL_MS = 50;
+const NOT_FOUND = 127;
+/** With the system bus, it would take the name of a Ganesha that the machine runs for itself. */
+const START =
+  'mount --bind -- "$1" "$2" && shift 2 && DBUS_SYSTEM_BUS_ADDRESS=unix:path=/dev/null exec ganesha.nfsd "$@" >/dev/null';
+
+export class Ganesha {
+  private port: number = CLIENT_PORTS.first;
+
+  constructor(
+    private readonly deps: { readonly clock: Clock; readonly command: Command },
+    private readonly volume: string,
+    private readonly directory: string,
+  ) {}
+
+  /** Idempotent: serves the files at `path`. */
+  async serve(path: string, term: number): Promise<void> {
+    const { directory, volume } = this;
+    const isRestart = (await this.read('term')) === String(term);
+    if (isRestart && (await this.pid()) !== undefined) return;
+    await this.stop();
+    for (const name of isRestart ? ['log'] : ['log', 'recovery'])
+      await rm(this.file(name), { recursive: true, force: true });
+    for (const made of [exportPathIn(directory), this.file('recovery')]) await mkdir(made, { recursive: true });
+    await writeFile(this.file('ganesha.conf'), ganeshaConfig({ volume, term, directory, isRestart }));
+    const files = ['-f', this.file('ganesha.conf'), '-p', this.file('pid'), '-L', this.file('log')];
+    const shell = ['sh', '-c', START, 'sh', path, exportPathIn(directory), ...files];
+    const { code, stderr } = await this.deps.command.run('unshare', ['--mount', '--propagation', 'slave', ...shell]);
+    if (code === NOT_FOUND) throw new VolumeError('NFS-Ganesha is not installed (Debian: nfs-ganesha-vfs)');
+    if (code !== 0) throw new VolumeError(`the NFS server did not start: ${stderr.trim() || (await this.lastLog())}`);
+    if (!(await this.waitFor(() => this.listens(), START_MS)))
+      throw new VolumeError(`the NFS server did not start: ${await this.lastLog()}`);
+    await writeFile(this.file('term'), String(term));
+  }
+
+  /** It keeps no data in memory, so it needs no orderly end. */
+  async stop(): Promise<void> {
+    const pid = await this.pid();
+    if (pid === undefined) return;
+    await runOrThrow(this.deps.command, 'sh', ['-c', 'kill -KILL "$1" || true', 'sh', String(pid)]);
+    if (!(await this.waitFor(async () => (await this.pid()) === undefined, STOP_MS)))
+      throw new VolumeError(`the NFS server of volume ${this.volume} does not end`);
+  }
+
+  /** From a privileged port: the server refuses other users of this machine. */
+  async connect(): Promise<Socket> {
+    const host = loopbackAddressOf(this.volume);
+    for (let left = CLIENT_PORTS.last - CLIENT_PORTS.first; ; left--) {
+      this.port = this.port === CLIENT_PORTS.last ? CLIENT_PORTS.first : this.port + 1;
+      const socket = connect({ host, port: SERVER_PORT, localAddress: host, localPort: this.port, noDelay: true });
+      try {
+        await once(socket, 'connect');
+        return socket;
+      } catch (error) {
+        const isTaken = ['EADDRINUSE', 'EADDRNOTAVAIL'].includes((error as NodeJS.ErrnoException).code ?? '');
+        if (!isTaken || left === 0) throw error;
+      }
+    }
+  }
+
+  private async listens(): Promise<boolean> {
+    const socket = await this.connect().catch(() => undefined);
+    socket?.destroy();
+    return socket !== undefined;
+  }
+
+  private async pid(): Promise<number | undefined> {
+    const pid = Number.parseInt(await this.read('pid'), 10);
+    const commandLine = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
+    return commandLine.split('\0').includes(this.file('ganesha.conf')) ? pid : undefined;
+  }
+
+  private async waitFor(condition: () => Promise<boolean>, ms: number): Promise<boolean> {
+    const { clock } = this.deps;
+    const untilMs = clock.monotonicMs() + ms;
+    while (!(await condition())) {
+      if (clock.monotonicMs() >= untilMs) return false;
+      await clock.sleep(POLL_MS);
+    }
+    return true;
+  }
+
+  private async lastLog(): Promise<string> {
+    return (await this.read('log')).trim().slice(-300);
+  }
+
+  private read(name: string): Promise<string> {
+    return readFile(this.file(name), 'utf8').catch(() => '');
+  }
+
+  private file(name: string): string {
+    return join(this.directory, name);
+  }
+}

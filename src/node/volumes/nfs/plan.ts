@@ -1,0 +1,42 @@
+/** Which node serves a volume that is shared over NFS, and at which loopback address. Pure. */
+import { createHash } from 'node:crypto';
+import { isReady } from '../../../api/readiness.js';
+import { annotationOf, COPIES, nodesOfVolume, usableCopies } from '../../../api/storage/claims.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import { lastHolderOf } from '../replicated/lease-plan.js';
+
+/** Only root can listen on these ports, and the kernel's NFS client takes its own from 665 up. */
+export const SERVER_PORT = 648;
+export const TUNNEL_PORT = 649;
+export const CLIENT_PORTS = { first: 665, last: 1023 } as const;
+
+/** The same after a restart of the agent: the kernel reconnects to the address that it mounted. */
+export function loopbackAddressOf(volume: string): string {
+  const hash = createHash('sha256').update(volume).digest();
+  return `127.${hash.readUInt8(0) | 0x80}.${hash.readUInt8(1)}.${(hash.readUInt8(2) % 254) + 1}`;
+}
+
+export interface Placement {
+  readonly volume: PersistentVolume;
+  readonly lease: Lease | undefined;
+  readonly nodeNamed: (name: string) => Node | undefined;
+  readonly self: string;
+}
+
+/** All nodes choose alike, so that they ask the same one to take over. Undefined if no node with the data is alive. */
+export function serverOf({ volume, lease, nodeNamed, self }: Placement): string | undefined {
+  if (annotationOf(volume, COPIES) === undefined) return nodesOfVolume(volume)[0];
+  const isAlive = (name: string) => name === self || isReady(nodeNamed(name));
+  const holder = lease?.spec?.holderIdentity;
+  if (holder && isAlive(holder)) return holder;
+  const candidates = [lastHolderOf(lease) ?? '', ...usableCopies(volume, isAlive).toSorted()].filter(isAlive);
+  return candidates.find((name) => nodeNamed(name)?.spec?.unschedulable !== true) ?? candidates[0];
+}
+
+/** Whether this node is cordoned and another can take the volume: then a drain moves it without loss. */
+export function shouldHandOver({ volume, nodeNamed, self }: Omit<Placement, 'lease'>): boolean {
+  if (nodeNamed(self)?.spec?.unschedulable !== true) return false;
+  const isAlive = (name: string) => name === self || isReady(nodeNamed(name));
+  return usableCopies(volume, isAlive).some((name) => isAlive(name) && nodeNamed(name)?.spec?.unschedulable !== true);
+}

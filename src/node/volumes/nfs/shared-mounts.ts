@@ -1,0 +1,130 @@
+/**
+ * The NFS mounts of pods whose volume is on another node. A mount is good for one term of the volume: after a move, the containers that use
+ * it are killed and it is unmounted, so that they start again with a new one. A file beside each mount tells a later agent of it.
+ */
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { errorText } from '../../../base/log.js';
+import type { Command } from '../../../host/command.js';
+import { KeyedMutex } from '../keyed-mutex.js';
+import { isMountPoint } from '../mounts.js';
+import { forgetUse, recordUse, usingDirectories } from '../replicated/volume-users.js';
+import { mountWriters } from '../replicated/writers.js';
+import { unbindSubPaths } from '../sub-path.js';
+import { VolumeError } from '../volume-error.js';
+import { mountNfs } from './nfs-mount.js';
+import { loopbackAddressOf, TUNNEL_PORT } from './plan.js';
+import { NfsTunnel, type NfsTunnelDeps } from './tunnel.js';
+
+export interface SharedMountsDeps extends NfsTunnelDeps {
+  readonly command: Command;
+  /** Kills the containers whose mounts match, as users of this volume. */
+  readonly kill: (volume: string, mounts: string) => Promise<void>;
+}
+
+const VOLUME_FILE = 'nfs-volume';
+const TERM_FILE = 'nfs-term';
+/** `soft`: without a server, I/O fails after about three minutes. With `hard`, such a pod could never be deleted. */
+const OPTIONS = ['vers=4.1', 'proto=tcp', `port=${TUNNEL_PORT}`, 'soft', 'timeo=300', 'retrans=5'];
+
+const mountIn = (directory: string) => join(directory, 'mount');
+
+export class SharedMounts {
+  private readonly tunnels = new Map<string, NfsTunnel>();
+  private readonly turns = new KeyedMutex();
+  private readonly following = new Set<string>();
+
+  constructor(
+    private readonly deps: SharedMountsDeps,
+    private readonly node: string,
+    private readonly dataDir: string,
+  ) {}
+
+  /** Idempotent. Undefined if this node is to have the volume itself. */
+  mount(volume: string, mountOptions: readonly string[], directory: string): Promise<string | undefined> {
+    return this.turns.take(volume, async () => {
+      if (await isMountPoint(mountIn(directory))) return mountIn(directory);
+      const server = this.deps.serverOf(volume);
+      if (server === this.node) {
+        await forgetUse(directory, VOLUME_FILE);
+        return undefined;
+      }
+      if (server === undefined) throw new VolumeError('no node that has the volume is ready');
+      await forgetUse(directory);
+      const tunnel = await this.tunnelOf(volume);
+      await writeFile(join(directory, TERM_FILE), String(await tunnel.prepare(server)));
+      await recordUse(directory, volume, VOLUME_FILE);
+      const address = loopbackAddressOf(volume);
+      // With `addr`, the kernel needs no mount.nfs.
+      const options = [...OPTIONS, `addr=${address}`, ...mountOptions];
+      return mountNfs(this.deps.command, { server: address, path: '/' }, options, mountIn(directory));
+    });
+  }
+
+  /** Follows each mounted volume to its server. A volume that takes long delays no other. */
+  async sweep(): Promise<void> {
+    const using = await usingDirectories(this.dataDir, VOLUME_FILE);
+    for (const volume of new Set([...using.keys(), ...this.tunnels.keys()])) {
+      this.tunnels.get(volume)?.leadTo(this.deps.serverOf(volume));
+      if (this.following.has(volume)) continue;
+      this.following.add(volume);
+      void this.turns
+        .take(volume, () => (using.has(volume) ? this.follow(volume, using.get(volume) ?? []) : this.leave(volume)))
+        .catch((error: unknown) =>
+          this.deps.log.warn('an NFS volume is unavailable', { volume, error: errorText(error) }),
+        )
+        .finally(() => this.following.delete(volume));
+    }
+  }
+
+  close(): void {
+    for (const tunnel of this.tunnels.values()) tunnel.close();
+    this.tunnels.clear();
+  }
+
+  private async follow(volume: string, directories: readonly string[]): Promise<void> {
+    const tunnel = await this.tunnelOf(volume);
+    const server = this.deps.serverOf(volume);
+    if (server === undefined) return;
+    const term = tunnel.known?.node === server ? tunnel.known.term : await tunnel.prepare(server);
+    for (const directory of directories) {
+      const mountedTerm = await readFile(join(directory, TERM_FILE), 'utf8').catch(() => undefined);
+      if (mountedTerm !== undefined && mountedTerm !== String(term)) await this.unmountStale(volume, directory);
+    }
+  }
+
+  /** The kernel stays connected until the last user of a mount is gone. */
+  private async leave(volume: string): Promise<void> {
+    const tunnel = this.tunnels.get(volume);
+    if (!tunnel?.isIdle || (await usingDirectories(this.dataDir, VOLUME_FILE)).has(volume)) return;
+    tunnel.close();
+    this.tunnels.delete(volume);
+  }
+
+  private async unmountStale(volume: string, directory: string): Promise<void> {
+    const podDirectory = dirname(dirname(dirname(directory)));
+    const target = mountIn(directory);
+    const ownPart = target.slice(dirname(podDirectory).length);
+    const device = await mountWriters((point) => point.endsWith(ownPart));
+    if (device !== undefined) {
+      // The device number alone may be another file system's as soon as this one is unmounted.
+      const mounts = `${device}.* - nfs4 ${loopbackAddressOf(volume)}:/`;
+      this.deps.log.info('restarting the users of a volume that has moved', { volume, pod: basename(podDirectory) });
+      await this.deps.kill(volume, mounts);
+      await unbindSubPaths(this.deps.command, podDirectory);
+      await this.deps.command.run('umount', ['--lazy', '--no-canonicalize', '--internal-only', '--', target]);
+      if (await isMountPoint(target)) throw new VolumeError(`${target} is still mounted`);
+      // A container may have started meanwhile.
+      await this.deps.kill(volume, mounts);
+    }
+    await forgetUse(directory, VOLUME_FILE);
+    await rm(join(directory, TERM_FILE), { force: true });
+  }
+
+  private async tunnelOf(volume: string): Promise<NfsTunnel> {
+    const tunnel = this.tunnels.get(volume) ?? new NfsTunnel(this.deps, volume);
+    this.tunnels.set(volume, tunnel);
+    await tunnel.listen();
+    return tunnel;
+  }
+}

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import type { Lease } from '../../../../src/api/types/coordination-v1.js';
+import { ganeshaConfig } from '../../../../src/node/volumes/nfs/ganesha-config.js';
+import { serverOf, shouldHandOver } from '../../../../src/node/volumes/nfs/plan.js';
+import { onNode, volume } from '../../api/storage/objects.js';
+
+const replicated = volume(
+  'v',
+  '1Gi',
+  {},
+  { annotations: { 'volumes.skein.dev/copies': 'c,b,a', 'volumes.skein.dev/behind': 'b' } },
+);
+const nodes =
+  ({ down = '', cordoned = '' } = {}) =>
+  (name: string) =>
+    /^[a-d]$/.test(name)
+      ? {
+          metadata: { name },
+          spec: { unschedulable: cordoned.includes(name) },
+          status: { conditions: [{ type: 'Ready', status: down.includes(name) ? 'Unknown' : 'True' }] },
+        }
+      : undefined;
+const heldBy = (holderIdentity: string): Lease => ({ metadata: {}, spec: { holderIdentity } });
+const leftBy = (name: string): Lease => ({ metadata: { annotations: { 'volumes.skein.dev/last-holder': name } } });
+
+describe('the NFS server of a volume', () => {
+  const server = (lease: Lease, state?: Parameters<typeof nodes>[0], self = 'd') =>
+    serverOf({ volume: replicated, lease, nodeNamed: nodes(state), self });
+
+  it('is its node if it has no copies, ready or not', () => {
+    const local = volume('v', '1Gi', onNode('b'));
+    assert.equal(serverOf({ volume: local, lease: undefined, nodeNamed: nodes({ down: 'b' }), self: 'a' }), 'b');
+  });
+
+  it('is the holder of the lease while that is ready, and the holder itself never doubts that', () => {
+    assert.equal(server(heldBy('c'), { cordoned: 'c' }), 'c');
+    assert.equal(server(heldBy('c'), { down: 'c' }, 'c'), 'c');
+  });
+
+  it('is an up-to-date copy when the holder is down, and a copy that is behind only if no other is left', () => {
+    assert.equal(server(heldBy('a'), { down: 'a' }), 'c');
+    assert.equal(server(heldBy('a'), { down: 'ac' }), 'b');
+    assert.equal(server(heldBy('a'), { down: 'abc' }), undefined);
+  });
+
+  it('is the last holder of a free volume, unless that is cordoned and another is not', () => {
+    assert.equal(server(leftBy('c')), 'c');
+    assert.equal(server(leftBy('c'), { cordoned: 'c' }), 'a');
+    assert.equal(server(leftBy('c'), { cordoned: 'ac' }), 'c');
+  });
+
+  it('hands over only when it is cordoned and an up-to-date copy can take the volume', () => {
+    const handsOver = (state: Parameters<typeof nodes>[0]) =>
+      shouldHandOver({ volume: replicated, nodeNamed: nodes(state), self: 'a' });
+    assert.deepEqual([{}, { cordoned: 'a' }, { cordoned: 'ac' }, { cordoned: 'a', down: 'c' }].map(handsOver), [
+      false,
+      true,
+      false,
+      false,
+    ]);
+  });
+
+  it('takes no path that would change its configuration', () => {
+    for (const directory of ['/a"; Path = "/', '/a\nb', '/a\\'])
+      assert.throws(() => ganeshaConfig({ volume: 'v', term: 1, directory, isRestart: false }), /cannot use/);
+  });
+});
