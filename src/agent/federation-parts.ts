@@ -15,6 +15,8 @@ import type { EndpointHosts } from '../node/proxy/host-endpoints.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
 import type { AgentConfig } from './config.js';
 import type { NodeDeps } from './kubelet.js';
+import { dnsNetwork } from '../dns-providers/network.js';
+import { dnsRecords } from '../federation/records/controller.js';
 
 export interface FederationSettings
   extends DataAccess, Pick<LinkManagerDeps, 'clusterId' | 'nodeName' | 'tls' | 'addresses'> {
@@ -39,6 +41,7 @@ export function federationParts(deps: NodeDeps, settings: FederationSettings): F
     { whileElected: (term) => keepInventory(term, links) },
     { onEveryPeer: (environment) => dataServers(environment, settings) },
     protectionPart({ data: (term) => protectedData(term, settings) }),
+    { whileElected: (term) => dnsRecords(term, dnsNetwork(term)) },
     servicesPart(servicesSettings(settings)),
   ];
   const servicesOf = (when: 'onEveryPeer' | 'whileElected', base: NodeDeps) =>

@@ -13,7 +13,6 @@ import {
   startNameServer,
   type NameServer,
 } from '../../../test/integration/dns-providers/name-server.js';
-import { updateName } from './name-updater.js';
 import {
   apply,
   askShop,
@@ -82,8 +81,10 @@ export class Drill {
       federation.link(home, standby, NAMESPACE),
       ...federation.all.map((member) => federation.linkWitness(member)),
     ]);
-    const updating = updateName(federation.all, providerSecret(names.secretData(NAMESPACE)), this.ending.signal);
-    this.running = Promise.all([updating, this.write(), this.watchFrontEnds()]);
+    const provider = providerSecret(names.secretData(NAMESPACE));
+    for (const member of federation.all)
+      await (await member.anyApi()).call('POST', '/api/v1/namespaces/kube-system/secrets', provider);
+    this.running = Promise.all([this.write(), this.watchFrontEnds()]);
   }
 
   async close(): Promise<void> {

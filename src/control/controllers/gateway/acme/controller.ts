@@ -18,7 +18,7 @@ import { stateOf } from '../../loadbalancer/nodes.js';
 import { attemptKey, ATTEMPTS_NAME, readAttempt } from './attempts.js';
 import { dnsChallenges } from './dns-challenges.js';
 import { delayMs, due, ISSUED, ISSUER, MAX_WAIT_MS, providerVersions, retryAfterMs, type Attempt } from './due.js';
-import { hostOwners } from './host-owners.js';
+import { hostOwners } from '../../../../api/gateway/host-owners.js';
 import { RateLimitedError, type AcmeIssuer, type Issued, type RenewalWindow } from './issuer.js';
 import { ACME_NAME, ACME_NAMESPACE, readSettings } from './settings.js';
 import { gatewayUsers, ingressUsers } from './users.js';

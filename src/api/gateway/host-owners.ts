@@ -2,9 +2,9 @@
  * Every node answers challenges for every host, so the ACME server cannot tell namespaces apart. A namespace therefore gets a certificate
  * only for a host that no older object of another namespace serves. Pure.
  */
-import { keyOf, type KubeObject } from '../../../../api/object.js';
-import type { AnyRoute, Gateway } from '../../../../api/types/gateway-v1.js';
-import type { Ingress } from '../../../../api/types/networking-v1.js';
+import { keyOf, type KubeObject } from '../object.js';
+import type { AnyRoute, Gateway } from '../types/gateway-v1.js';
+import type { Ingress } from '../types/networking-v1.js';
 
 export type MayUseHost = (namespace: string, host: string) => boolean;
 

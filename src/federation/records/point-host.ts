@@ -1,0 +1,40 @@
+/**
+ * Points one host at this cluster. A TXT record beside the addresses says in which epoch they were written: a former home that is cut off,
+ * or has just rebooted, still believes that it serves, and must not take the name back.
+ */
+import { ipFamilyOf, type IpAddress } from '../../base/ip-address.js';
+import type { DnsZone, RecordChange } from '../../dns-providers/zone.js';
+
+/** Of each family, so that an answer fits into a datagram. */
+const MAX_ADDRESSES = 16;
+
+export interface Home {
+  /** The same in both clusters. Epochs begin anew with each protection. */
+  readonly protection: string;
+  readonly epoch: number;
+}
+
+const markerOf = (host: string) => (host.startsWith('*.') ? `_skein-wildcard${host.slice(1)}` : `_skein.${host}`);
+
+export async function pointHost(
+  zone: DnsZone,
+  host: string,
+  addresses: readonly IpAddress[],
+  { protection, epoch }: Home,
+): Promise<'changed' | 'unchanged' | 'superseded'> {
+  const ofFamily = (family: string) => addresses.filter((one) => ipFamilyOf(one) === family).slice(0, MAX_ADDRESSES);
+  const prefix = `protection=${protection} epoch=`;
+  const changes: RecordChange[] = [
+    { action: 'replace', name: markerOf(host), type: 'TXT', values: [`${prefix}${epoch}`] },
+    { action: 'replace', name: host, type: 'A', values: ofFamily('IPv4') },
+    { action: 'replace', name: host, type: 'AAAA', values: ofFamily('IPv6') },
+  ];
+  const present: string[][] = [];
+  for (const { name, type } of changes) present.push(await zone.read(name, type));
+  if (present[0]?.some((text) => text.startsWith(prefix) && Number(text.slice(prefix.length)) > epoch))
+    return 'superseded';
+  if (changes.every(({ values }, i) => String(values.toSorted()) === String(present[i]?.toSorted())))
+    return 'unchanged';
+  await zone.apply(changes);
+  return 'changed';
+}
