@@ -18,6 +18,8 @@ import { NfsTunnel, type NfsTunnelDeps } from './tunnel.js';
 
 export interface SharedMountsDeps extends NfsTunnelDeps {
   readonly command: Command;
+  /** Resolves with the volume's term once this node has it. */
+  readonly takeOver: (volume: string) => Promise<number>;
   /** Kills the containers whose mounts match, as users of this volume. */
   readonly kill: (volume: string, mounts: string) => Promise<void>;
 }
@@ -86,7 +88,10 @@ export class SharedMounts {
     const tunnel = await this.tunnelOf(volume);
     const server = this.deps.serverOf(volume);
     if (server === undefined) return;
-    const term = tunnel.known?.node === server ? tunnel.known.term : await tunnel.prepare(server);
+    let term = tunnel.known?.node === server ? tunnel.known.term : undefined;
+    // Pods of this node will use the volume itself, which needs no NFS server.
+    if (server === this.node) term = await this.deps.takeOver(volume);
+    term ??= await tunnel.prepare(server);
     for (const directory of directories) {
       const mountedTerm = await readFile(join(directory, TERM_FILE), 'utf8').catch(() => undefined);
       if (mountedTerm !== undefined && mountedTerm !== String(term)) await this.unmountStale(volume, directory);

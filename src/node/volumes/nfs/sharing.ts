@@ -45,6 +45,7 @@ export class NfsSharing {
       {
         ...deps,
         serverOf: (volume) => this.serverOf(volume),
+        takeOver: async (volume) => (await this.open(volume)).term,
         kill: (volume, mounts) => deps.replicated.killUsers(volume, mounts),
       },
       self,
