@@ -16,7 +16,8 @@ const exec = (command: readonly string[], stdin: string): FakeExecResult => {
 
 const programs: ReadonlyMap<readonly string[], FakeProgram> = new Map<readonly string[], FakeProgram>([
   [PROGRAMS.rest, { exec, stopExitCode: 0 }],
-  [PROGRAMS.deaf, { stopAfterMs: 'never' }],
+  [PROGRAMS.polite, { stdout: ['trapped'], stopExitCode: 0 }],
+  [PROGRAMS.deaf, { stdout: ['trapped'], stopAfterMs: 'never' }],
   [PROGRAMS.succeed, { stdout: ['one', 'two', 'three'], stderr: ['oops'], exitAfterMs: 5 }],
   [PROGRAMS.fail, { exitAfterMs: 5, exitCode: 7 }],
   [PROGRAMS.missing, { startError: 'no such program' }],

@@ -33,7 +33,8 @@ export type RuntimeSetup = () => Promise<RuntimeUnderTest | { readonly unavailab
 /** Programs every runtime must be able to run; the fake one recognises them by their text. */
 export const PROGRAMS = {
   rest: ['sh', '-c', 'trap "exit 0" TERM; while :; do sleep 0.05; done'],
-  deaf: ['sh', '-c', 'trap "" TERM; while :; do sleep 0.05; done'],
+  polite: ['sh', '-c', 'trap "exit 0" TERM; echo trapped; while :; do sleep 0.05; done'],
+  deaf: ['sh', '-c', 'trap "" TERM; echo trapped; while :; do sleep 0.05; done'],
   succeed: ['sh', '-c', 'echo one; echo two; echo oops >&2; echo three'],
   fail: ['sh', '-c', 'exit 7'],
   missing: ['/no/such/program'],
@@ -158,6 +159,9 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       return texts;
     };
 
+    /** A signal that comes sooner ends the shell before it has set its trap. */
+    const untilTrapped = (id: string) => until('the trap is set', async () => (await logOf(id)).stdout === 'trapped\n');
+
     const execIn = async (id: string, command: readonly string[], stdin?: string) => {
       let stdout = '';
       let stderr = '';
@@ -199,7 +203,7 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
 
     it('takes a container from created over running to exited', async () => {
       const sandbox = await runtime.runSandbox(sandboxConfig());
-      const id = await runtime.createContainer(containerConfig(sandbox, PROGRAMS.rest, { attempt: 2 }));
+      const id = await runtime.createContainer(containerConfig(sandbox, PROGRAMS.polite, { attempt: 2 }));
       const created = await see(id);
       assert.equal(created.state, 'created');
       assert.equal(created.startedAtMs, 0);
@@ -208,6 +212,7 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       const running = await see(id);
       assert.equal(running.state, 'running');
       assert.ok(running.startedAtMs >= created.createdAtMs && running.pid > 0);
+      await untilTrapped(id);
       await runtime.stopContainer(id, 10);
       const exited = await see(id);
       assert.equal(exited.state, 'exited');
@@ -234,6 +239,7 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
 
     it('kills a program that ignores the request to stop once its grace is over', async () => {
       const { id } = await run(PROGRAMS.deaf);
+      await untilTrapped(id);
       const startMs = systemClock.monotonicMs();
       await runtime.stopContainer(id, 1);
       const tookMs = systemClock.monotonicMs() - startMs;
