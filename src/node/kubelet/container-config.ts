@@ -128,7 +128,7 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
         (mount.recursiveReadOnly === 'IfPossible' && context.recursiveReadOnly === true),
       relabel: volume.path.includes(`/${context.pod.metadata.uid}/`),
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
-      ...(!volume.readOnly && isFilled(context.pod, mount.name) ? { fromImage: true } : {}),
+      ...(isFilled(context.pod, mount.name, volume) ? { fromImage: true } : {}),
     });
   }
   for (const { name, devicePath } of context.start.spec.volumeDevices ?? []) {
@@ -150,11 +150,15 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
   return mounts;
 }
 
-/** Never a path of the machine. In a user namespace the image's owners are not those of the volume. */
-function isFilled({ metadata, spec }: Pod, name: string): boolean {
+/**
+ * The agent copies as root and outside the pod's cgroup, so never to a path of the machine or to memory. In a user namespace the image's
+ * owners are not those of the volume.
+ */
+function isFilled({ metadata, spec }: Pod, name: string, { readOnly, isUnmanaged }: MountedVolume): boolean {
+  if (readOnly || isUnmanaged) return false;
   if (spec?.hostUsers === false || !annotatedList(metadata, FILLED_VOLUMES).includes(name)) return false;
   const volume = spec?.volumes?.find((one) => one.name === name);
-  return (volume?.persistentVolumeClaim ?? volume?.emptyDir) !== undefined;
+  return volume?.emptyDir ? !volume.emptyDir.medium : volume?.persistentVolumeClaim !== undefined;
 }
 
 const subPathOf = ({ subPath = '', subPathExpr }: VolumeMount, env: Environment): string =>

@@ -29,6 +29,8 @@ export interface MountedVolume {
   readonly path: string;
   /** Whether the volume itself may only be read, whatever the mount says. */
   readonly readOnly: boolean;
+  /** The agent changes no file or owner in it. */
+  readonly isUnmanaged?: true;
 }
 
 /** One `volumeMounts` entry with a `subPath`. */

@@ -54,7 +54,11 @@ const GROUP = 4711;
 
   it('of a hostPath is checked or made as its type says, and keeps its group', async () => {
     await assert.rejects(mount({ hostPath: { path, type: 'Directory' } }), /is not a directory/);
-    assert.deepEqual(await mount({ hostPath: { path, type: 'DirectoryOrCreate' } }), { path, readOnly: false });
+    assert.deepEqual(await mount({ hostPath: { path, type: 'DirectoryOrCreate' } }), {
+      path,
+      readOnly: false,
+      isUnmanaged: true,
+    });
     assert.notEqual((await stat(path)).gid, GROUP);
   });
 

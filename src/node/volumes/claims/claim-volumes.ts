@@ -42,6 +42,8 @@ import { VolumeError } from '../volume-error.js';
 export interface MountedClaim {
   readonly path: string;
   readonly readOnly: boolean;
+  /** A `hostPath` or NFS PersistentVolume: the agent changes no file or owner in it. */
+  readonly isUnmanaged?: true;
 }
 
 /** How the kubelet gets what is behind a claim. */
@@ -113,13 +115,12 @@ export class ClaimVolumes implements ClaimMounter {
         bound.spec?.mountOptions ?? [],
         directory,
       );
-      if (remote !== undefined) return { path: remote, readOnly };
+      if (remote !== undefined) return { path: remote, readOnly, isUnmanaged: true };
     }
     const path = await this.pathOf(bound, directory);
     const security = pod.spec?.securityContext;
-    const owned =
-      bound.spec?.hostPath === undefined && bound.spec?.nfs === undefined && !isSharedOverNfs(bound) && !readOnly;
-    if (owned && security) await applyFsGroup(path, security, join(directory, 'owned'));
+    if (bound.spec?.hostPath ?? bound.spec?.nfs) return { path, readOnly, isUnmanaged: true };
+    if (!readOnly && security && !isSharedOverNfs(bound)) await applyFsGroup(path, security, join(directory, 'owned'));
     return { path, readOnly };
   }
 
