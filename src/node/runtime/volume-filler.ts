@@ -83,7 +83,9 @@ const copies = new Map<string, Promise<void>>();
 export async function fillVolume(source: string, volume: string): Promise<void> {
   const { dev, ino } = await stat(volume);
   const key = `${dev} ${ino}`;
-  const copy = copies.get(key) ?? fillNow(source, volume).finally(() => copies.delete(key));
+  // An earlier copy may be from an image that has nothing to give. Its failure is its own caller's.
+  while (copies.has(key)) await copies.get(key)?.catch(() => undefined);
+  const copy = fillNow(source, volume).finally(() => copies.delete(key));
   copies.set(key, copy);
   await copy;
 }

@@ -41,6 +41,12 @@ describe('filling a volume from an image', () => {
     );
   });
 
+  it('fills a volume that a container without such a directory gets at the same time', async () => {
+    chmodSync(at('outside'), 0o755);
+    await Promise.all([fillVolume(at('outside'), at('volume')), fill()]);
+    assert.deepEqual(readdirSync(at('volume')), ['link', 'sub']);
+  });
+
   it('leaves a volume with data alone', async () => {
     writeFileSync(at('volume/data'), '');
     await fill();
