@@ -29,7 +29,8 @@ export function verifyNonRoot(pod: Pod, spec: Container, image: Pick<Image, 'use
   if (user === '' || (/^\d+$/.test(user) && BigInt.asUintN(32, BigInt(user.slice(-32))) === 0n)) {
     throw new ContainerConfigError(`container has runAsNonRoot and image will run as root ${where}`);
   }
-  if (!/^\d+$/.test(user)) {
+  // Runtimes look up a number that is too large as a name, and the kernel reads 2^32 - 1 as "unchanged".
+  if (!/^\d+$/.test(user) || Number(user) >= 2 ** 32 - 1) {
     const text = `container has runAsNonRoot and image has non-numeric user (${user}), cannot verify user is non-root`;
     throw new ContainerConfigError(`${text} ${where}`);
   }
