@@ -305,9 +305,10 @@ export class ReplicatedVolumes implements Receiver {
     for (const home of homes) {
       if (home === this.node) continue;
       try {
-        const content = await fetchFrom(this.deps.request, home, path);
+        // Before the request: a worker can delete its own Node before it answers.
         const sender = this.deps.nodes.get('', home);
-        const isTrusted = workerIdOf(sender) === undefined;
+        const isTrusted = sender !== undefined && workerIdOf(sender) === undefined;
+        const content = await fetchFrom(this.deps.request, home, path);
         return await (await this.snapshots()).receive(name, ONLY, content, undefined, isTrusted);
       } catch (error) {
         failure = error;
