@@ -162,6 +162,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const second = { term: 1, count: 2 };
     await here.take('data', FIRST);
     await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal), undefined, false);
+    // A volume that was made from the copy does not make the copy foreign.
+    await (await two.pool.btrfs()).pool.restore('restored', 20 * MIB, await there.pathOf('data', FIRST));
     execFileSync('cp', ['--reflink=always', rows, `${rows}.clone`]);
     await here.take('data', second);
     await there.receive('data', second, await here.send('data', second, FIRST, signal), undefined, false);
@@ -169,6 +171,20 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const renamed = await here.send('data', FIRST, undefined, signal);
     await assert.rejects(there.receive('other', FIRST, renamed, undefined, false));
     renamed.destroy();
+    assert.deepEqual(await there.list('other'), []);
+  });
+
+  it('take no copy from a worker whose parent is a snapshot of another volume', async () => {
+    const [one, two] = [await machine(), await machine()];
+    await one.pool.create('data', 20 * MIB);
+    await writeFile(await rowsOf(one.pool, 'data'), ROWS);
+    const [here, there] = [await snapshotsOf(one.pool), await snapshotsOf(two.pool)];
+    await here.take('data', FIRST);
+    await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal));
+    await here.take('data', FIRST, 'other');
+    const paths = [await here.pathOf('data', FIRST), await here.pathOf('other', FIRST)];
+    const stream = Readable.from([execFileSync('btrfs', ['send', '-q', '-p', ...paths])]);
+    await assert.rejects(there.receive('other', FIRST, stream, undefined, false), /refers to another volume/);
     assert.deepEqual(await there.list('other'), []);
   });
 

@@ -15,7 +15,7 @@ import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 import { sendSnapshot, snapshotRemover } from './subvolumes.js';
-import { checkedStream, confinedReceive } from './untrusted-stream.js';
+import { checkedStream, confinedReceive, foreignUuids } from './untrusted-stream.js';
 
 const TIMEOUT_MS = 60_000;
 const DONE = '.done';
@@ -133,7 +133,7 @@ export class Snapshots {
     this.receiving.add(name);
     try {
       if (await exists(path)) await this.delete(path);
-      await this.receiveInto(content, isTrusted ? undefined : name);
+      await this.receiveInto(content, isTrusted ? undefined : { volume, name });
       // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
       await writeBack(this.command, path);
       if (!isWanted()) throw new Error(`${name} is no longer needed`);
@@ -147,7 +147,11 @@ export class Snapshots {
   }
 
   /** With `confinedTo`, the stream may create that snapshot and touch nothing else. */
-  private async receiveInto(content: Readable, confinedTo: string | undefined): Promise<void> {
+  private async receiveInto(
+    content: Readable,
+    confinedTo: { readonly volume: string; readonly name: string } | undefined,
+  ): Promise<void> {
+    const listing = confinedTo ? await this.btrfs('subvolume', 'list', '-u', '-R', this.root) : '';
     const checked = await this.whileThereIsRoom();
     const mountPoint = join(this.root, 'confined');
     if (confinedTo !== undefined) await mkdir(mountPoint, { recursive: true, mode: 0o700 });
@@ -155,7 +159,8 @@ export class Snapshots {
       confinedTo === undefined
         ? ['btrfs', 'receive', '-q', '-e', this.received]
         : confinedReceive(this.received, mountPoint);
-    const safe = confinedTo === undefined ? checked : checkedStream(confinedTo);
+    const safe =
+      confinedTo === undefined ? checked : checkedStream(confinedTo.name, foreignUuids(listing, confinedTo.volume));
     const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
     let said = '';
     child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));

@@ -1,10 +1,12 @@
 /**
  * Receiving a send stream from a worker. `btrfs receive` runs as root and does what the stream says, so by itself it would let the
  * sender write to any file of this machine. Two things confine it to the one new snapshot: every path in the stream is checked, and the
- * file system is mounted so that symbolic links and device files, which a volume may hold, lead nowhere.
+ * file system is mounted so that symbolic links and device files, which a volume may hold, lead nowhere. A stream also names
+ * subvolumes by UUID, which btrfs looks up in the whole file system: those of other volumes are refused, or it could read them.
  *
  * The format is that of btrfs-progs' `btrfs-send-stream(7)`, version 1.
  */
+import { basename } from 'node:path';
 import { Transform } from 'node:stream';
 
 const MAGIC = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
@@ -12,7 +14,7 @@ const MAGIC = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
 const HEAD_BYTES = 10;
 const MAX_COMMAND_BYTES = 64 * 1024;
 const [SUBVOL, SNAPSHOT, SYMLINK, END, LAST_COMMAND] = [1, 2, 8, 21, 22];
-const [PATH, PATH_TO, PATH_LINK, CLONE_PATH] = [15, 16, 17, 22];
+const [UUID, PATH, PATH_TO, PATH_LINK, CLONE_UUID, CLONE_PATH] = [1, 15, 16, 17, 20, 22];
 
 /** The root of the snapshot is the empty path. */
 const isInside = (path: string) =>
@@ -28,11 +30,34 @@ function* attributesOf(body: Buffer): Generator<readonly [type: number, value: B
   }
 }
 
-function checkCommand(command: number, body: Buffer, isFirst: boolean, name: string): void {
+/**
+ * The UUIDs, in hex, by which `btrfs receive` finds subvolumes that are no snapshots of `volume`.
+ *
+ * @param listing the output of `btrfs subvolume list -u -R`.
+ */
+export function foreignUuids(listing: string, volume: string): Set<string> {
+  const uuids = listing.split('\n').flatMap((line) => {
+    const words = line.split(' ').filter((word) => word !== '');
+    const field = (label: string) => (words.includes(label) ? (words[words.indexOf(label) + 1] ?? '') : '');
+    return basename(words.at(-1) ?? '').startsWith(`${volume}@`) ? [] : [field('received_uuid'), field('uuid')];
+  });
+  return new Set(uuids.map((text) => text.replaceAll('-', '')).filter((hex) => hex !== ''));
+}
+
+function checkCommand(
+  command: number,
+  body: Buffer,
+  isFirst: boolean,
+  name: string,
+  foreign: ReadonlySet<string>,
+): void {
   const isSubvolume = command === SUBVOL || command === SNAPSHOT;
   if (isSubvolume !== isFirst) throw new Error('it does not hold exactly one snapshot');
   if (command > LAST_COMMAND) throw new Error(`it has the unknown command ${command}`);
   for (const [type, value] of attributesOf(body)) {
+    // btrfs reads 16 bytes. The stream's own UUID counts too: it would stand in for the other subvolume.
+    if ((type === UUID || type === CLONE_UUID) && (value.length !== 16 || foreign.has(value.toString('hex'))))
+      throw new Error('it refers to another volume');
     // A symbolic link may point anywhere: it is never followed.
     const isPath =
       type === PATH || type === PATH_TO || type === CLONE_PATH || (type === PATH_LINK && command !== SYMLINK);
@@ -42,8 +67,8 @@ function checkCommand(command: number, body: Buffer, isFirst: boolean, name: str
   }
 }
 
-/** Passes on whole commands, each after it was checked. `name` is the snapshot that the stream must create. */
-export function checkedStream(name: string): Transform {
+/** Passes on whole commands, each after it was checked. `name` is the snapshot that the stream must create; it may name none of the `foreign` UUIDs. */
+export function checkedStream(name: string, foreign: ReadonlySet<string> = new Set()): Transform {
   let rest: Buffer = Buffer.alloc(0);
   let state: 'magic' | 'first' | 'commands' | 'ended' = 'magic';
   /** The length of the part at the beginning of `data`; 0 if that is not complete. */
@@ -58,7 +83,7 @@ export function checkedStream(name: string): Transform {
     const [length, command] = [HEAD_BYTES + data.readUInt32LE(0), data.readUInt16LE(4)];
     if (length > MAX_COMMAND_BYTES) throw new Error('a command is too long');
     if (data.length < length) return 0;
-    checkCommand(command, data.subarray(HEAD_BYTES, length), state === 'first', name);
+    checkCommand(command, data.subarray(HEAD_BYTES, length), state === 'first', name, foreign);
     state = command === END ? 'ended' : 'commands';
     return length;
   }
