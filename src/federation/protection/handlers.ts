@@ -12,6 +12,7 @@ import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { isName, LEASE_METHOD, parseLeaseRequest } from '../lease/lease-calls.js';
 import { findLease, leaseRegisters, registerKey } from '../lease/register-store.js';
+import { outranks } from '../lease/register.js';
 import type { Link } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 import { acceptanceRefusal } from './acceptance.js';
@@ -171,6 +172,11 @@ export class ProtectionHandlers {
     if (peer === links.clusterId) {
       const state = (await this.subject(link, asked))?.state;
       if (state?.witnessId === undefined || operation.type !== 'renew') throw refusal('there is no such protection');
+      // A takeover by command changes no register, so this one may still name the former home.
+      const own = { holder: links.clusterId, epoch: state.epoch };
+      const claim = { holder: link.clusterId, epoch: operation.epoch };
+      if (roleOf(state.phase) === 'Home' ? outranks(own, claim) : own.epoch > claim.epoch)
+        throw refusal('the namespace has moved on from that epoch');
     } else if (!link.accepted.includes(asked.namespace)) {
       throw refusal(
         `it keeps no lease for this namespace: run "skein link accept ${link.name} ${asked.namespace}" there`,
