@@ -7,6 +7,8 @@ import type { PeerId } from '../transport.js';
 export const STREAM_PROTOCOL = '/skein/stream/1';
 /** Per connection and direction. */
 export const MAX_STREAMS = 256;
+/** A stream that has queued more than this takes no further write. */
+const MAX_QUEUED_BYTES = 256 * 1024;
 
 export type StreamHandler = (from: PeerId, stream: Duplex) => void;
 
@@ -51,9 +53,20 @@ export class ByteStreams {
 /** Errors destroy the stream but never end the process: they can come before anybody listens. */
 export function duplexOf(stream: Stream): Duplex {
   let onDrain: (() => void) | undefined;
+  let isFull = false;
+  let isResuming = false;
+  const pauseIfFull = () => {
+    if (isFull && !isResuming && stream.readStatus === 'readable') stream.pause();
+  };
   const duplex = new Duplex({
     read() {
-      if (stream.readStatus === 'paused') stream.resume();
+      isFull = false;
+      if (stream.readStatus !== 'paused') return;
+      // After a pause during `resume`, yamux would go on granting windows until its buffer overflows.
+      isResuming = true;
+      stream.resume();
+      isResuming = false;
+      pauseIfFull();
     },
     write(chunk: Buffer, _encoding, done) {
       try {
@@ -73,14 +86,19 @@ export function duplexOf(stream: Stream): Duplex {
   });
   duplex.on('error', () => undefined);
   stream.addEventListener('message', ({ data }) => {
-    const wantsMore = duplex.push(data.subarray());
-    if (!wantsMore && stream.readStatus === 'readable') stream.pause();
+    isFull = !duplex.push(data.subarray());
+    pauseIfFull();
   });
-  stream.addEventListener('drain', () => {
+  const takeNextWrite = () => {
+    if (stream.writeBufferLength > MAX_QUEUED_BYTES) return;
     const done = onDrain;
     onDrain = undefined;
     done?.();
-  });
+  };
+  // The event also comes when only the connection has drained. The stream sends what it can in a microtask.
+  stream.addEventListener('drain', () =>
+    stream.writeBufferLength > MAX_QUEUED_BYTES ? queueMicrotask(takeNextWrite) : takeNextWrite(),
+  );
   let finished = false;
   stream.addEventListener('remoteCloseWrite', () => {
     finished = true;
