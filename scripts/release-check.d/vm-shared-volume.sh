@@ -7,6 +7,7 @@ restarts() { kubectl get pod "$1" -o 'jsonpath={.status.containerStatuses[0].res
 
 remove_shared_volume() {
   set +e
+  kubectl uncordon outside
   remove shared-client
   remove shared-volume
   await 'the volume to be deleted' prints '^$' kubectl get pv -o 'jsonpath={.items[?(@.spec.storageClassName=="shared")].metadata.name}'
