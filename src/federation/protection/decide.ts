@@ -150,7 +150,8 @@ function asStandby(facts: Facts): Step {
   const { state, peer, isPeerCurrent, registers } = facts;
   const start = (epoch: number, reason: string, more: Partial<State> = {}) =>
     change(state, { ...CLEARED, phase: 'Starting', epoch, ...more }, reason);
-  if (peer?.released && peer.epoch > state.epoch && state.complete) return start(peer.epoch, 'MovedHere');
+  if (peer?.released && peer.epoch > state.epoch && state.complete)
+    return facts.silentMs === undefined ? STAY : start(peer.epoch, 'MovedHere');
   const isPeerHome = peer !== undefined && roleOf(peer.phase) === 'Home';
   if (isPeerHome && (peer.epoch > state.epoch || (peer.epoch === state.epoch && state.released))) {
     return change(state, { ...CLEARED, epoch: peer.epoch }, 'Following');

@@ -4,7 +4,7 @@
  */
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
-import { PERSISTENTVOLUMECLAIMS, PODS, SERVICEACCOUNTS, STATEFULSETS } from '../../../api/resource.js';
+import { PERSISTENTVOLUMECLAIMS, SERVICEACCOUNTS, STATEFULSETS } from '../../../api/resource.js';
 import type { Client } from '../../../client/client.js';
 import {
   isClusterBound,
@@ -35,7 +35,7 @@ async function remove(client: Client, { kind, object }: Item, claimOwners: Reado
     await client.patch(kind, namespace, name, 'merge', { metadata });
   }
   if (deletionTimestamp) return;
-  const mayOwnData = kind === STATEFULSETS || isCustom(kind) || (kind !== PODS && claimOwners.has(uid));
+  const mayOwnData = kind === STATEFULSETS || isCustom(kind) || claimOwners.has(uid);
   await client.delete(kind, namespace, name, {
     propagationPolicy: mayOwnData ? 'Orphan' : 'Background',
     preconditions: { uid },
@@ -49,7 +49,8 @@ export async function sweep(
   saved: readonly KubeObject[],
 ): Promise<string | undefined> {
   const inventory = await takeInventory(client, namespace);
-  const claims = inventory.items.filter(({ kind }) => kind === PERSISTENTVOLUMECLAIMS);
+  // The claim of an ephemeral volume goes with its pod.
+  const claims = inventory.items.filter((item) => item.kind === PERSISTENTVOLUMECLAIMS && !isDerived(item, inventory));
   const claimOwners = new Set(
     claims.flatMap(({ object }) => object.metadata.ownerReferences ?? []).map(({ uid }) => uid),
   );

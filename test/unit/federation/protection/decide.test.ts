@@ -53,6 +53,12 @@ describe('the decision of a protection', () => {
     assert.equal(next({}, { registers: { third: mine, own: mine } }), 'Starting 5');
   });
 
+  it('starts after a handover only while this cluster accepts the namespace', () => {
+    const peer = report({ epoch: 5, phase: 'Dormant', released: true });
+    assert.equal(next({}, { peer, silentMs: 0 }), 'Starting 5');
+    assert.equal(next({}, { peer, silentMs: undefined }), 'stay');
+  });
+
   it('waits while either register is renewed or unknown, or the nodes of the home were not all fenced', () => {
     const unarmed = watched(30_000, 'a', 4, false);
     const earlier = watched(30_000, 'b', 3);

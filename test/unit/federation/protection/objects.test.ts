@@ -2,13 +2,14 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import type { KubeObject } from '../../../../src/api/object.js';
-import { SECRETS } from '../../../../src/api/resource.js';
+import { PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../../src/api/resource.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { parseReport } from '../../../../src/federation/protection/messages.js';
 import { bundleOf, loadBundle, saveBundle, unpack } from '../../../../src/federation/protection/objects/bundle.js';
 import { applyOverrides, revertOverrides } from '../../../../src/federation/protection/objects/overrides.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { sweep } from '../../../../src/federation/protection/objects/sweep.js';
 
 describe('the overrides of a standby', () => {
   const overrides = { replicas: { 'statefulset/db': 1 }, storageClasses: { fast: 'slow' } };
@@ -85,5 +86,22 @@ describe('a report of the other cluster', () => {
 
   it('brings no control characters and no long text into a status', () => {
     assert.deepEqual(parseReport({ absent: `\u001b[2J${'x'.repeat(1_000)}` }), { absent: ` [2J${'x'.repeat(396)}` });
+  });
+});
+
+describe('a former home', () => {
+  it('orphans a claim that a pod owns, unless it is that of an ephemeral volume', async () => {
+    const client = new MemoryClient({ clock: new ManualClock(), random: seededRandom(1) });
+    for (const [name, controller] of [
+      ['owner', false],
+      ['ephemeral', true],
+    ] as const) {
+      const { metadata } = await client.create<KubeObject>(PODS, { metadata: { namespace: 'shop', name } });
+      const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name, uid: metadata.uid ?? '', controller }];
+      await client.create(PERSISTENTVOLUMECLAIMS, { metadata: { namespace: 'shop', name, ownerReferences } });
+    }
+    await sweep(client, 'shop', []);
+    const left = client.all<KubeObject>(PODS).map(({ metadata }) => [metadata.name, metadata.finalizers]);
+    assert.deepEqual(left, [['owner', ['orphan']]]);
   });
 });
