@@ -116,6 +116,8 @@ describe('IPv6 beside IPv4', function () {
       'routes',
       async () => (await routed(1, 'fd12:3456:789a:1::/64')) && (await routed(2, 'fd12:3456:789a::/64')),
     );
+    // A node adds its routes before it has finished the pass that lets pods have IPv6.
+    await until('both nodes have IPv6', () => networks.every((network) => network.address6 !== undefined));
     await startPod(1);
     await startPod(2);
     assert.deepEqual(pod(1).ips, ['10.244.0.3', 'fd12:3456:789a::3']);
