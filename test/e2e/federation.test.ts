@@ -1,4 +1,4 @@
-/** An exclusive namespace on two real clusters and a witness. `scripts/chaos --federation` adds PostgreSQL, power cuts and the automatic takeover. */
+/** An exclusive namespace on two real clusters and a witness. `scripts/chaos --federation` adds PostgreSQL and power cuts. */
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ describe('a site that a linked cluster protects', function () {
     await drill.open();
     await drill.protect({ exclusive: true });
     const { value: copied } = await eventually('the standby has rows', 120_000, copiedRows);
-    const { servingMs, homeRanMs, missing } = await drill.loseHome('freeze', { byCommand: true });
+    const { servingMs, homeRanMs, missing } = await drill.loseHome('freeze');
     assert.ok(homeRanMs > 0, 'the front end was never seen at the frozen home');
     assert.deepEqual(
       missing.filter((row) => copied.includes(row)),

@@ -159,6 +159,42 @@ describe('a protected namespace', function () {
       world.assertNeverTwice();
     }));
 
+  it('waits for the lease when it is forced, so a home that wakes up meanwhile runs alone', () =>
+    within(new World(11, SMALL), async (world) => {
+      const { a, b, internet, clock } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      internet.cut('a', 'b');
+      for (const peer of a.sim.peers) peer.freeze(18_000);
+      await clock.run(10_000);
+      await world.request(b, { to: 'Here', force: true });
+      await clock.run(90_000);
+      world.assertNeverTwice();
+      assert.deepEqual([world.running(a).length, world.running(b).length], [3, 0]);
+      assert.match(world.message(b, SERVING), /^the home's lease has not expired/);
+      await world.powerOff(a);
+      await world.until('the takeover', () => world.running(b).length === 3, 45_000);
+      world.assertNeverTwice();
+    }));
+
+  it('takes over by command when the third site is gone too', () =>
+    within(new World(12, SMALL), async (world) => {
+      const { a, b, clock } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      await world.powerOff(a);
+      world.killWitness();
+      await clock.run(60_000);
+      assert.deepEqual(world.running(b), []);
+      await world.request(b, { to: 'Here', force: true });
+      await world.until('the forced start', () => world.running(b).length === 3, 20_000);
+      world.startWitness();
+      await clock.run(5_000);
+      await world.powerOn(a);
+      await world.settleAt(b);
+      world.assertNeverTwice();
+    }));
+
   it('stays when a move is aborted, and resumes a move that a power failure interrupts', () =>
     within(new World(7, SMALL), async (world) => {
       const { a, b } = world;

@@ -58,7 +58,6 @@ export class Drill {
   private number = 0;
   private isExclusive = false;
   private ranTwice = false;
-  private lookedMs = 0;
   private homeSeenMs = 0;
 
   /** @param limitMs for each thing that is awaited. */
@@ -110,20 +109,13 @@ export class Drill {
     this.isExclusive = false;
   }
 
-  /**
-   * The site must answer from the standby.
-   * @param byCommand does not wait for the standby's own decision, only until the home's front end is gone.
-   */
-  async loseHome(how: 'power' | 'freeze', { byCommand = false } = {}): Promise<Takeover> {
+  /** The site must answer from the standby. */
+  async loseHome(how: 'power' | 'freeze'): Promise<Takeover> {
     const { home, standby } = this;
     const shownLagMs = await this.ready(standby);
     const faultMs = performance.now();
     if (how === 'power') await home.powerOff();
     else home.freeze();
-    if (byCommand) {
-      await this.until("the home's front end has ended", () => Promise.resolve(this.lookedMs > this.homeSeenMs));
-      await standby.skein('move', NAMESPACE, '--here', '--force');
-    }
     const { atMs } = await this.servedBy(standby, faultMs);
     const missing = await this.missingRows();
     const lostMs = Math.max(0, ...missing.map((row) => faultMs - row.atMs));
@@ -164,8 +156,11 @@ export class Drill {
     });
     const last = this.committed.findLast(({ by }) => by === standby)?.atMs ?? 0;
     const first = await this.servedBy(home, last);
-    assert.deepEqual(await this.missingRows(), []);
     assert.ok(!this.ranTwice, 'an exclusive namespace ran in both clusters');
+    assert.deepEqual(
+      (await this.missingRows()).map(({ number, by }) => `row ${number}, committed by ${by?.name}`),
+      [],
+    );
     return { outageMs: first.atMs - last };
   }
 
@@ -276,8 +271,7 @@ export class Drill {
       const pids = readdirSync('/proc').filter((pid) => /^\d/.test(pid) && read(pid, 'cmdline').includes(WEB_ROOT));
       const groups = pids.map((pid) => read(pid, 'cgroup')).join('');
       const runsAt = ({ hosts, lab }: Member) => hosts.some((host) => groups.includes(`-${lab.name}/h${host}/`));
-      this.lookedMs = performance.now();
-      if (runsAt(this.home)) this.homeSeenMs = this.lookedMs;
+      if (runsAt(this.home)) this.homeSeenMs = performance.now();
       this.ranTwice ||= this.isExclusive && runsAt(this.home) && runsAt(this.standby);
       await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
     }

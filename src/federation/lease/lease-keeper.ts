@@ -15,6 +15,8 @@ export interface Watched {
   readonly register: Register | undefined;
   /** How long this version has been known here. */
   readonly idleMs: number;
+  /** The last call to the site failed. */
+  readonly isFailing: boolean;
 }
 
 export class LeaseKeeper {
@@ -47,7 +49,13 @@ export class LeaseKeeper {
 
   watched(site: Site): Watched | undefined {
     const seen = this.seen.get(site);
-    return seen && { register: seen.register, idleMs: this.clock.monotonicMs() - seen.sinceMs };
+    return (
+      seen && {
+        register: seen.register,
+        idleMs: this.clock.monotonicMs() - seen.sinceMs,
+        isFailing: this.failures.has(site),
+      }
+    );
   }
 
   failureAt(site: Site): string | undefined {

@@ -58,6 +58,11 @@ const change = (state: State, changes: Partial<State>, reason: string): Step => 
   state: { ...state, ...changes },
   reason,
 });
+const take = (site: 'third' | 'own', { register }: Watched, epoch: number): Step => ({
+  type: 'take',
+  site,
+  operation: { type: 'take', epoch, version: register?.version ?? 0 },
+});
 /** What belongs to one role in one epoch. */
 const CLEARED = { released: undefined, forced: undefined, move: undefined, claims: undefined, readiness: undefined };
 
@@ -163,18 +168,14 @@ function asStandby(facts: Facts): Step {
   if (here?.force) {
     // A home that answers is asked to hand over instead, and its next silence does not revive the request.
     if (isPeerHome && isPeerCurrent) return change(state, { handled: here.id }, 'Requested');
-    return start(next, 'Forced', { handled: here.id, forced: state.mode === 'Exclusive' });
+    const forced = (epoch: number) => start(epoch, 'Forced', { handled: here.id, forced: state.mode === 'Exclusive' });
+    return state.witnessId === undefined ? forced(next) : takeByCommand(facts, forced);
   }
   if (state.mode === 'Available') {
     return facts.silentMs < TAKE_MS ? STAY : (heldBack(facts, facts.silentMs) ?? start(next, 'FailedOver'));
   }
   const { third, own } = registers;
   if (!third || !own) return STAY;
-  const take = (site: 'third' | 'own', { register }: Watched, epoch: number): Step => ({
-    type: 'take',
-    site,
-    operation: { type: 'take', epoch, version: register?.version ?? 0 },
-  });
   const claim = third.register;
   if (claim?.holder === facts.ownId && claim.epoch > state.epoch && claim.epoch === next - 1) {
     if (own.register?.holder === facts.ownId && own.register.epoch === claim.epoch)
@@ -187,6 +188,24 @@ function asStandby(facts: Facts): Step {
     return { type: 'stay', held: 'the home is silent, but it never confirmed that all its nodes enforce the lease' };
   }
   return heldBack(facts, idleMs) ?? take('third', third, next);
+}
+
+/**
+ * An administrator's word stands in for a third site that does not answer, but not for a lease that is seen to be valid: the home's pods may
+ * have ended before it did, and would start again.
+ */
+function takeByCommand({ ownId, state, peer, registers }: Facts, start: (epoch: number) => Step): Step {
+  if (!registers.own) return STAY;
+  const sites = (['third', 'own'] as const).flatMap((site) => (registers[site] ? [{ site, ...registers[site] }] : []));
+  const epoch = Math.max(
+    Math.max(state.epoch, peer?.epoch ?? 0) + 1,
+    ...sites.map(({ register }) => (register?.epoch ?? 0) + (register?.holder === ownId ? 0 : 1)),
+  );
+  const open = sites.filter(({ register }) => register?.holder !== ownId || register.epoch !== epoch);
+  if (open.some(({ idleMs }) => idleMs < TAKE_MS))
+    return { type: 'stay', held: `the home's lease has not expired: it was renewed in the last ${TAKE_MS / 1000} s` };
+  const reachable = open.find(({ site, isFailing }) => site === 'own' || !isFailing);
+  return reachable ? take(reachable.site, reachable, epoch) : start(epoch);
 }
 
 /** Starting without the data, or with old data, would do more harm than waiting for an administrator. */

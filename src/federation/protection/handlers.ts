@@ -172,7 +172,7 @@ export class ProtectionHandlers {
     if (peer === links.clusterId) {
       const state = (await this.subject(link, asked))?.state;
       if (state?.witnessId === undefined || operation.type !== 'renew') throw refusal('there is no such protection');
-      // A takeover by command changes no register, so this one may still name the former home.
+      // A handover changes no register, so this one may still name the former home.
       const own = { holder: links.clusterId, epoch: state.epoch };
       const claim = { holder: link.clusterId, epoch: operation.epoch };
       if (roleOf(state.phase) === 'Home' ? outranks(own, claim) : own.epoch > claim.epoch)

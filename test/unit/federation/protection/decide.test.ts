@@ -20,6 +20,7 @@ const STANDBY: State = {
 };
 const watched = (idleMs: number, holder = 'a', epoch = 4, armed = true) => ({
   idleMs,
+  isFailing: false,
   register: { holder, epoch, armed, version: 9 },
 });
 const SILENT = { third: watched(30_000), own: watched(30_000) };
@@ -91,10 +92,28 @@ describe('the decision of a protection', () => {
 
   it('obeys a forced request once, in its epoch, and not against a home that answers', () => {
     const request = { id: 'one', to: 'Here', epoch: 4, force: true } as const;
-    assert.equal(next({}, { request }), 'Starting 5');
+    assert.equal(next({ witnessId: undefined }, { request }), 'Starting 5');
     assert.equal(next({}, { request, peer: report({}) }), 'Dormant 4');
-    assert.equal(next({ handled: 'one' }, { request }), 'stay');
-    assert.equal(next({}, { request: { ...request, epoch: 3 } }), 'stay');
+    assert.equal(next({ witnessId: undefined, handled: 'one' }, { request }), 'stay');
+    assert.equal(next({ witnessId: undefined }, { request: { ...request, epoch: 3 } }), 'stay');
+  });
+
+  it('lets a forced request wait for a valid lease, and take every register that answers', () => {
+    const request = { id: 'one', to: 'Here', epoch: 4, force: true } as const;
+    const forced = (registers: Facts['registers']) => next({ readiness: undefined }, { request, registers });
+    const mine = watched(0, 'b', 5);
+    const failing = (idleMs: number) => ({ ...watched(idleMs), isFailing: true });
+    assert.equal(forced({}), 'stay');
+    assert.equal(forced({ ...SILENT, third: watched(29_000) }), 'stay');
+    assert.equal(forced({ ...SILENT, own: watched(29_000) }), 'stay');
+    assert.equal(forced({ ...SILENT, third: failing(29_000) }), 'stay');
+    assert.equal(forced(SILENT), 'take third');
+    assert.equal(forced({ ...SILENT, third: mine }), 'take own');
+    assert.equal(forced({ third: mine, own: watched(0) }), 'stay');
+    assert.equal(forced({ third: mine, own: mine }), 'Starting 5');
+    assert.equal(forced({ ...SILENT, third: failing(30_000) }), 'take own');
+    assert.equal(forced({ third: failing(30_000), own: mine }), 'Starting 5');
+    assert.equal(forced({ own: mine }), 'Starting 5');
   });
 
   it('lets exactly one of two homes of one epoch yield', () => {

@@ -31,7 +31,7 @@ describe("a renewal of the lease at the protection's other cluster", () => {
     assert.equal(await renew('Active', 'a', 2), true);
   });
 
-  it('is refused once that cluster has taken over by command, which changes no register', async () => {
+  it('is refused once that cluster has moved on, whatever its register says', async () => {
     await assert.rejects(renew('Starting', 'a', 1), { code: 403 });
     await assert.rejects(renew('Active', 'z', 2), { code: 403 });
     await assert.rejects(renew('Dormant', 'a', 1), { code: 403 });
