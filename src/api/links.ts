@@ -20,6 +20,8 @@ export interface LinkSummary extends NamespaceGrants {
   readonly clusterId: string;
   readonly kind: 'cluster' | 'witness';
   readonly connected: boolean;
+  /** The other cluster has removed the link. */
+  readonly unlinked?: boolean;
   /** Since the last contact; absent when there was none since the answering peer started. */
   readonly silentSeconds?: number;
   /** Why the last attempt to connect failed. */

@@ -24,7 +24,7 @@ export async function requireProtection(client: Client, namespace: string): Prom
   return protection;
 }
 
-/** To the other cluster a removed link looks like the death of this one. */
+/** To a cluster that cannot be told, a removed link looks like the death of this one. */
 export async function refuseIfProtecting(client: Client, link: string): Promise<void> {
   const list = await client.list<Protection>(PROTECTIONS).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
@@ -32,7 +32,7 @@ export async function refuseIfProtecting(client: Client, link: string): Promise<
   const name = list?.items.find(({ spec }) => spec.peer === link)?.metadata.name;
   if (name === undefined) return;
   throw new CliError(
-    `link "${link}" protects the namespace "${name}", which would fail over: run "skein unprotect ${name}" first`,
+    `link "${link}" protects the namespace "${name}", which could fail over: run "skein unprotect ${name}" first`,
   );
 }
 

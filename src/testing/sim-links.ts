@@ -103,6 +103,7 @@ export class SimLinks implements Links {
 class SimLink implements Link {
   readonly clusterId: string;
   readonly peers = [];
+  readonly isUnlinked = false;
   private heardMs: number;
   private wasHeard = false;
   private turn = 0;

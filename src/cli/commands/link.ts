@@ -97,12 +97,11 @@ function withGrants(command: Command): Command {
 
 function print(links: readonly LinkSummary[], { stdout, stderr }: CliContext): void {
   if (links.length === 0) return void stderr.write('No links found.\n');
-  const stateOf = ({ connected, silentSeconds }: LinkSummary) =>
-    connected
-      ? 'Connected'
-      : silentSeconds === undefined
-        ? 'NotConnected'
-        : `Silent(${shortDuration(silentSeconds * 1000)})`;
+  const stateOf = ({ connected, unlinked, silentSeconds }: LinkSummary) => {
+    if (connected) return 'Connected';
+    if (unlinked) return 'Unlinked';
+    return silentSeconds === undefined ? 'NotConnected' : `Silent(${shortDuration(silentSeconds * 1000)})`;
+  };
   const rows = links.map((link) => [
     link.kind === 'witness' ? `${link.name} (witness)` : link.name,
     stateOf(link),

@@ -72,7 +72,9 @@ interface ClusterProfile extends KubeObject {
 function statusOf(link: LinkedCluster, { status }: ClusterProfile, nowMs: number) {
   const health = link.isConnected()
     ? { status: 'True', reason: 'Connected', message: 'a peer of the cluster answers' }
-    : { status: 'Unknown', reason: 'Silent', message: 'no peer of the cluster answers' };
+    : link.isUnlinked
+      ? { status: 'Unknown', reason: 'Unlinked', message: 'the cluster has removed the link' }
+      : { status: 'Unknown', reason: 'Silent', message: 'no peer of the cluster answers' };
   return {
     conditions: withCondition<Condition>(status?.conditions, { type: HEALTHY, ...health }, nowMs),
     version: { kubernetes: link.description.version },

@@ -16,6 +16,7 @@ import { Gateways, type LinkMesh } from './gateways.js';
 import { chooseVersion, HANDSHAKE_MS, MAX_GREETING_BYTES, secure, SWITCHING_PROTOCOLS, verified } from './handshake.js';
 import type { Grants, Links, RequestHandler, StreamHandler } from './link.js';
 import { HELLO, LinkedCluster } from './linked-cluster.js';
+import { TotalMemory } from './memory.js';
 import { encodeMessage, readMessage, type Message } from './messages.js';
 import { linksIn, type RecordStore } from './records.js';
 
@@ -48,6 +49,7 @@ export class LinkManager implements Links, Service {
   private links: LinkedCluster[] = [];
   private readonly handlers: Handlers;
   private readonly gateways: Gateways;
+  private readonly memory = new TotalMemory();
   private readonly listeners = new Set<() => void>();
   private readonly handshakes = new Set<Duplex>();
   private cancels: Cancel[] = [];
@@ -115,9 +117,10 @@ export class LinkManager implements Links, Service {
   /** Lines for `skein status`. */
   warnings(): string[] {
     return this.links
-      .filter((link) => !link.isConnected() && link.silentMs() > HANDSHAKE_MS)
+      .filter((link) => link.isUnlinked || (!link.isConnected() && link.silentMs() > HANDSHAKE_MS))
       .map((link) => {
         const { problem } = link.summary();
+        if (link.isUnlinked) return `link ${link.name}: ${problem}`;
         return `link ${link.name} has been silent for ${Math.round(link.silentMs() / 1000)} s${problem ? `: ${problem}` : ''}`;
       });
   }
@@ -201,7 +204,8 @@ export class LinkManager implements Links, Service {
   private load(): void {
     if (!this.isRunning) return;
     const before = this.links;
-    const parts = { ...this.deps, gateways: this.gateways, handlers: this.handlers, onChange: () => this.changed() };
+    const { gateways, handlers, memory, administration } = this;
+    const parts = { ...this.deps, gateways, handlers, memory, administration, onChange: () => this.changed() };
     const wanted = linksIn(this.deps.store.cached()).map((record) => ({
       record,
       link:
@@ -210,7 +214,8 @@ export class LinkManager implements Links, Service {
     }));
     this.links = wanted.map(({ link }) => link);
     for (const link of before.filter((one) => !this.links.includes(one))) {
-      link.stop();
+      // A merge after a partition can leave the link to the same cluster under another name.
+      link.stop(!this.links.some(({ clusterId }) => clusterId === link.clusterId));
       this.connectedGauge.remove({ link: link.name });
     }
     for (const { link, record } of wanted) {
@@ -224,7 +229,7 @@ export class LinkManager implements Links, Service {
   private changed(): void {
     if (!this.isRunning) return;
     this.gateways.announce(this.links.filter(({ sessions }) => !sessions.isEmpty).map(({ clusterId }) => clusterId));
-    const state = this.links.flatMap((link) => [link.record, link.heard, link.isConnected()]);
+    const state = this.links.flatMap((link) => [link.record, link.heard, link.isConnected(), link.isUnlinked]);
     if (state.length === this.told.length && state.every((item, i) => item === this.told[i])) return;
     this.told = state;
     for (const link of this.links) this.connectedGauge.set(Number(link.isConnected()), { link: link.name });

@@ -7,8 +7,10 @@
  */
 import type { Duplex } from 'node:stream';
 
-/** Of a request's body, a response and a stream's parameters, as JSON. */
+/** Of a response, as JSON. */
 export const MAX_MESSAGE_BYTES = 4 * 1024 * 1024;
+/** Of a request's body and a stream's parameters. */
+export const MAX_CALL_BYTES = 64 * 1024;
 
 /** What a cluster's administrator has granted to one link. */
 export interface Grants {
@@ -38,6 +40,8 @@ export interface Link extends Grants {
   readonly remote: Grants;
   /** Node names of the other cluster's peers, as last heard. */
   readonly peers: readonly string[];
+  /** The other cluster said that it has removed the link, so its silence does not mean that it is down. */
+  readonly isUnlinked: boolean;
   /**
    * Monotonic milliseconds since a peer of the other cluster was last heard, directly or through another peer of this cluster.
    * Counts from when this peer loaded the link if there was no contact since. Heartbeats are sent every 2 s.
@@ -79,7 +83,7 @@ export interface Links {
   /** Ordered by name. */
   list(): readonly Link[];
   get(name: string): Link | undefined;
-  /** Called when a link is added or removed, or its grants, `remote`, `peers` or `isConnected()` change. */
+  /** Called when a link is added or removed, or its grants, `remote`, `peers`, `isUnlinked` or `isConnected()` change. */
   onChange(listener: () => void): () => void;
   /** One handler per method, such as `services.v1.list`. An incompatible change takes a new name. Register it on every peer. */
   onRequest(method: string, handler: RequestHandler): () => void;

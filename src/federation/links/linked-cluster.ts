@@ -7,21 +7,24 @@ import { isRecord } from '../../base/is-record.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Random } from '../../base/random.js';
 import type { TlsMaterial } from '../../base/tls.js';
+import type { Administration } from './administration.js';
 import { MAX_HEADER_BYTES, parseHeader, refuse, type CallHeader, type Handlers } from './calls.js';
 import { parseDescription, updatedDescription, type Description } from './description.js';
 import type { Gateways } from './gateways.js';
-import { MAX_MESSAGE_BYTES, type CallOptions, type Grants, type Link } from './link.js';
+import { MAX_CALL_BYTES, type CallOptions, type Grants, type Link } from './link.js';
+import { LinkMemory, type TotalMemory } from './memory.js';
 import { checkReply, encodeMessage, plainText, readMessage, splice, type Message } from './messages.js';
 import type { LinkRecord } from './records.js';
 import { Sessions } from './sessions.js';
+import { UnlinkNotice } from './unlink-notice.js';
 
 export const HELLO = 'link.v1.hello';
 const CONNECTED_MS = 10_000;
 const CALL_MS = 10_000;
 /** For an incoming call to arrive whole. */
 const RECEIVE_MS = 60_000;
-/** Of all incoming messages that have not arrived whole. */
-const MAX_RECEIVING_BYTES = 8 * MAX_MESSAGE_BYTES;
+/** The memory that a message of an incoming call may take once it is parsed, with the work on it. */
+const costOf = (bytes: number) => 2048 + 24 * bytes;
 const MAX_ROUTES = 4;
 
 export interface LinkedClusterDeps {
@@ -33,6 +36,8 @@ export interface LinkedClusterDeps {
   readonly tls: () => TlsMaterial;
   readonly gateways: Gateways;
   readonly handlers: Handlers;
+  readonly memory: TotalMemory;
+  readonly administration: Pick<Administration, 'update'>;
   readonly onChange: () => void;
 }
 
@@ -44,7 +49,8 @@ export class LinkedCluster implements Link {
   private contactMs: number | undefined;
   private readonly loadedMs: number;
   private isGreeting = false;
-  private receivingBytes = 0;
+  private readonly memory: LinkMemory;
+  private readonly notice: UnlinkNotice;
   private isStopped = false;
   /** Streams over the mesh, which no session's end would destroy. */
   private readonly relayed = new Set<Duplex>();
@@ -54,8 +60,19 @@ export class LinkedCluster implements Link {
     public record: LinkRecord,
   ) {
     this.loadedMs = deps.clock.monotonicMs();
+    this.memory = new LinkMemory(deps.memory);
+    this.notice = new UnlinkNotice({
+      log: deps.log,
+      record: () => this.record,
+      store: (unlinked) =>
+        deps.administration.update(this.name, ({ remote }) =>
+          remote.clusterId === this.clusterId ? { unlinked } : {},
+        ),
+    });
     this.sessions = new Sessions({
       ...deps,
+      memory: this.memory,
+      onUnlinked: () => this.notice.heard(),
       record: () => this.record,
       hasGateway: () => deps.gateways.to(this.clusterId).length > 0,
       onStream: (stream) => void this.receive(stream),
@@ -89,6 +106,9 @@ export class LinkedCluster implements Link {
   get peers(): readonly string[] {
     return this.description.peers;
   }
+  get isUnlinked(): boolean {
+    return this.notice.isSet;
+  }
   get description(): Description {
     return this.heard ?? this.record.remote;
   }
@@ -98,14 +118,15 @@ export class LinkedCluster implements Link {
   }
 
   isConnected(): boolean {
-    return this.contactMs !== undefined && this.silentMs() < CONNECTED_MS;
+    return this.contactMs !== undefined && this.silentMs() < CONNECTED_MS && !this.isUnlinked;
   }
 
   summary(): LinkSummary {
     const { name, clusterId, kind, offered, accepted, remote, peers } = this;
     const { version, addresses } = this.description;
     const connected = this.isConnected();
-    const { problem } = this.sessions;
+    const { isUnlinked } = this;
+    const problem = isUnlinked ? 'the other cluster has removed the link: remove it here too' : this.sessions.problem;
     return {
       name,
       clusterId,
@@ -117,6 +138,7 @@ export class LinkedCluster implements Link {
       offered,
       accepted,
       remote,
+      ...(isUnlinked ? { unlinked: true } : {}),
       ...(this.contactMs === undefined ? {} : { silentSeconds: Math.floor(this.silentMs() / 1000) }),
       ...(connected || problem === undefined ? {} : { problem: plainText(problem, 512) }),
     };
@@ -134,12 +156,15 @@ export class LinkedCluster implements Link {
 
   heartbeat(): void {
     this.sessions.heartbeat();
+    this.notice.heartbeat(!this.sessions.isEmpty);
     void this.greet();
   }
 
-  stop(): void {
+  /** With `isRemoved` the other cluster is told, on the connections that there are. */
+  stop(isRemoved = false): void {
     this.isStopped = true;
-    this.sessions.stop();
+    if (isRemoved) this.sessions.unlink();
+    else this.sessions.stop();
     for (const stream of this.relayed) stream.destroy(new Error('the link was removed'));
   }
 
@@ -159,7 +184,11 @@ export class LinkedCluster implements Link {
     this.track(stream);
     if (direction === 'in') {
       this.contact();
-      return void this.deps.handlers.serve(this, header, stream, this.read(stream));
+      const reply = this.memory.hold(() => stream.destroy());
+      stream.once('close', () => reply.release());
+      return void this.serve(header, stream).then(() =>
+        stream.destroyed ? reply.release() : reply.set(stream.writableLength),
+      );
     }
     for (const multiplexer of this.sessions.ranked(header.to)) {
       const onward = multiplexer.open();
@@ -226,7 +255,7 @@ export class LinkedCluster implements Link {
     { peer, timeoutMs = CALL_MS, signal }: CallOptions,
   ): Promise<{ readonly stream: Duplex; readonly reply: Message }> {
     signal?.throwIfAborted();
-    const message = encodeMessage({ body });
+    const message = encodeMessage({ body }, MAX_CALL_BYTES);
     const state: { stream?: Duplex | undefined; failure?: Error } = {};
     let interrupt: (error: Error) => void = () => undefined;
     const interrupted = new Promise<never>((_resolve, reject) => (interrupt = reject));
@@ -267,34 +296,40 @@ export class LinkedCluster implements Link {
 
   /** A call that arrived on a connection of this peer. Never rejects. */
   private async receive(stream: Duplex): Promise<void> {
-    const { gateways, handlers, nodeName } = this.deps;
+    const { gateways, nodeName } = this.deps;
     try {
-      const header = parseHeader(await this.read(stream, MAX_HEADER_BYTES));
-      if (header.to === undefined || header.to === nodeName) {
-        return await handlers.serve(this, header, stream, this.read(stream));
-      }
-      const peer = gateways.peers().find(({ name }) => name === header.to);
-      if (!peer) throw serviceUnavailable(`the peer ${header.to} is not reachable in its cluster`);
-      splice(stream, await gateways.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
+      await this.withMessage(stream, MAX_HEADER_BYTES, async (arrival) => {
+        const header = parseHeader(await arrival);
+        if (header.to === undefined || header.to === nodeName) return this.serve(header, stream);
+        const peer = gateways.peers().find(({ name }) => name === header.to);
+        if (!peer) throw serviceUnavailable(`the peer ${header.to} is not reachable in its cluster`);
+        splice(stream, await gateways.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
+      });
     } catch (error) {
       if (error instanceof ApiError) refuse(stream, error);
       else stream.destroy();
     }
   }
 
-  /** A message of an incoming call. */
-  private async read(stream: Duplex, maxBytes?: number): Promise<Message> {
+  /** Never rejects. */
+  private serve(header: CallHeader, stream: Duplex): Promise<void> {
+    const { handlers } = this.deps;
+    return this.withMessage(stream, MAX_CALL_BYTES, (arrival) => handlers.serve(this, header, stream, arrival));
+  }
+
+  /** Reads a message of an incoming call, which counts against the link's memory until `use` has finished. */
+  private async withMessage(
+    stream: Duplex,
+    maxBytes: number,
+    use: (arrival: Promise<Message>) => Promise<void>,
+  ): Promise<void> {
     const cancel = this.deps.clock.timer(RECEIVE_MS, () => stream.destroy());
-    let reserved = 0;
+    let release: () => void = () => undefined;
     try {
-      return await readMessage(stream, maxBytes, (bytes) => {
-        this.receivingBytes += reserved = bytes;
-        if (this.receivingBytes > MAX_RECEIVING_BYTES)
-          throw new ApiError(429, 'TooManyRequests', 'too many large calls at once');
-      });
+      const reserve = (bytes: number) => void (release = this.memory.holdCall(costOf(bytes)));
+      await use(readMessage(stream, maxBytes, reserve).finally(cancel));
     } finally {
-      this.receivingBytes -= reserved;
-      cancel();
+      release();
     }
   }
 }

@@ -8,10 +8,10 @@ import { MAX_MESSAGE_BYTES } from './link.js';
 export type Message = Readonly<Record<string, unknown>>;
 
 /** Throws a 413 for a message over the limit. */
-export function encodeMessage(message: object): Buffer {
+export function encodeMessage(message: object, maxBytes = MAX_MESSAGE_BYTES): Buffer {
   const text = stringifyJson(message);
   const length = Buffer.byteLength(text);
-  if (length > MAX_MESSAGE_BYTES) throw tooLarge(MAX_MESSAGE_BYTES);
+  if (length > maxBytes) throw tooLarge(maxBytes);
   const bytes = Buffer.allocUnsafe(4 + length);
   bytes.writeUInt32BE(length);
   bytes.write(text, 4);

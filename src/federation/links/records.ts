@@ -24,6 +24,8 @@ export interface LinkRecord extends Grants {
   /** The address at which the link was made. It may be one that the other cluster does not know itself by. */
   readonly address?: string | undefined;
   readonly remote: Description;
+  /** The other cluster said that it has removed the link. */
+  readonly unlinked?: true | undefined;
 }
 
 export const linkKey = (name: string) => `link-${name}`;
@@ -34,7 +36,8 @@ export function parseLinkRecord(value: unknown): LinkRecord | undefined {
   const { name, address } = value;
   const remote = parseDescription(value['remote']);
   if (!remote || !isLabel(name)) return undefined;
-  return { name, ...(isAddress(address) ? { address } : {}), ...grantsIn(value), remote };
+  const mark = value['unlinked'] === true ? { unlinked: true as const } : {};
+  return { name, ...(isAddress(address) ? { address } : {}), ...grantsIn(value), remote, ...mark };
 }
 
 /** Ordered by name. Of two links to one cluster, which a merge can leave, the first counts. */

@@ -11,6 +11,7 @@ import type { TlsMaterial } from '../../base/tls.js';
 import { parseHostPort } from '../../p2p/libp2p/address.js';
 import { authoritiesIn } from './description.js';
 import { dial, dialAny, type SecureConnection } from './handshake.js';
+import type { LinkMemory } from './memory.js';
 import { Multiplexer } from './multiplexer.js';
 import type { LinkRecord } from './records.js';
 
@@ -20,8 +21,10 @@ const MAX_SESSIONS = 128;
 /** Between attempts to dial: while the cluster is out of reach, and while another peer reaches it. */
 const REDIAL_MS = 2_000;
 const RELAYED_REDIAL_MS = 60_000;
+/** For the other end to hear that the link was removed. */
+const LINGER_MS = 5_000;
 
-interface Session extends Pick<SecureConnection, 'certificate' | 'peer'> {
+interface Session extends SecureConnection {
   readonly multiplexer: Multiplexer;
   missed: number;
 }
@@ -32,9 +35,11 @@ export interface SessionsDeps {
   readonly clusterId: string;
   readonly tls: () => TlsMaterial;
   readonly record: () => LinkRecord;
+  readonly memory: LinkMemory;
   readonly hasGateway: () => boolean;
   readonly onStream: (stream: Duplex) => void;
   readonly onHeard: () => void;
+  readonly onUnlinked: () => void;
   /** A connection began or ended. */
   readonly onChange: () => void;
 }
@@ -64,9 +69,10 @@ export class Sessions {
     if (this.stopped.signal.aborted || socket.destroyed || this.sessions.size >= MAX_SESSIONS) {
       return void socket.destroy();
     }
-    const { onStream, onHeard, onChange } = this.deps;
-    const multiplexer = new Multiplexer(socket, dialled, {
+    const { memory, onStream, onHeard, onUnlinked, onChange } = this.deps;
+    const multiplexer = new Multiplexer(socket, dialled, memory, {
       onStream,
+      onUnlinked,
       onHeard: () => {
         session.missed = 0;
         onHeard();
@@ -77,7 +83,7 @@ export class Sessions {
         this.dialIfDue();
       },
     });
-    const session: Session = { certificate, peer, multiplexer, missed: 0 };
+    const session: Session = { socket, certificate, peer, multiplexer, missed: 0 };
     this.sessions.add(session);
     this.problem = undefined;
     onChange();
@@ -102,6 +108,18 @@ export class Sessions {
   stop(): void {
     this.stopped.abort();
     for (const { multiplexer } of this.sessions) multiplexer.close();
+  }
+
+  /** As `stop`, but tells the other cluster that the link was removed. */
+  unlink(): void {
+    this.stopped.abort();
+    for (const { multiplexer, socket } of this.sessions) {
+      socket.once(
+        'close',
+        this.deps.clock.timer(LINGER_MS, () => multiplexer.close()),
+      );
+      multiplexer.unlink();
+    }
   }
 
   dialIfDue(): void {

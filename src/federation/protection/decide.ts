@@ -35,6 +35,8 @@ export interface Facts {
   readonly isPeerCurrent: boolean;
   /** Since any peer of the other cluster was heard; undefined if this cluster does not accept the namespace from it. */
   readonly silentMs: number | undefined;
+  /** The other cluster has removed the link. */
+  readonly isUnlinked: boolean;
   readonly registers: {
     readonly third?: Watched | undefined;
     readonly own?: Watched | undefined;
@@ -209,7 +211,8 @@ function takeByCommand({ ownId, state, peer, registers }: Facts, start: (epoch: 
 }
 
 /** Starting without the data, or with old data, would do more harm than waiting for an administrator. */
-function heldBack({ state, dataAgeMs, maxDataAgeMs }: Facts, silentMs: number): Step | undefined {
+function heldBack({ state, dataAgeMs, maxDataAgeMs, isUnlinked }: Facts, silentMs: number): Step | undefined {
+  if (isUnlinked) return { type: 'stay', held: 'the home has removed the link, and may still run the namespace' };
   const [blocker] = state.readiness?.blockers ?? (state.released ? [] : ['there is no copy of its data yet']);
   const ageMs = dataAgeMs - silentMs;
   const why = blocker ?? (ageMs > maxDataAgeMs ? `the copy was ${Math.round(ageMs / 1000)} s old by then` : undefined);

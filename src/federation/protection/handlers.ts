@@ -10,6 +10,7 @@ import { PROTECTIONS, roleOf, type Protection } from '../../api/federation/prote
 import { dns1123Label } from '../../api/names.js';
 import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
+import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
 import { isName, LEASE_METHOD, parseLeaseRequest } from '../lease/lease-calls.js';
 import { findLease, leaseRegisters, registerKey } from '../lease/register-store.js';
 import { outranks } from '../lease/register.js';
@@ -50,6 +51,8 @@ const isSameHome = (one: State, other: State) =>
 
 export class ProtectionHandlers {
   private readonly exporters = new Map<string, Exporter>();
+  /** Concurrent calls must not each list a namespace at the same time. */
+  private readonly turns = new KeyedMutex();
 
   constructor(private readonly environment: Pick<FederationEnvironment, 'client' | 'links'>) {}
 
@@ -106,7 +109,7 @@ export class ProtectionHandlers {
       throw refusal('the home sends no more objects');
     const exporter = this.exporters.get(namespace) ?? new Exporter(client, links.clusterId, namespace);
     this.exporters.set(namespace, exporter);
-    return (await exporter.collect(protection, state)).bundle;
+    return (await this.turns.take(namespace, () => exporter.collect(protection, state))).bundle;
   }
 
   private async absence(link: Link, asked: { namespace: string; id: string }): Promise<Absence> {

@@ -167,6 +167,7 @@ export class Protector implements Context {
       peer: contacts.report,
       isPeerCurrent: contacts.isCurrent,
       silentMs: contacts.silentMs(),
+      isUnlinked: this.link?.isUnlinked ?? false,
       registers: { third: keeper.watched('third'), own: keeper.watched('own'), peer: keeper.watched('peer') },
       dataAgeMs: this.dataAgeMs(),
       maxDataAgeMs: (this.protection.spec.maxDataAgeSeconds ?? DEFAULT_MAX_DATA_AGE_SECONDS) * 1000,
@@ -203,7 +204,7 @@ export class Protector implements Context {
     const facts = {
       ...this.facts(false),
       readiness: this.readiness,
-      troubles: contacts.troubles(),
+      troubles: this.link?.isUnlinked ? [`cluster ${protection.spec.peer} has removed the link`] : contacts.troubles(),
       waiting: this.waiting,
       isPermitted: !state.fenced || contacts.permit(false) !== undefined,
       refused: work.refused,

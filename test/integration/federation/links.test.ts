@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { deferred } from '../../../src/base/deferred.js';
 import { seededRandom, systemRandom } from '../../../src/base/random.js';
 import { dial } from '../../../src/federation/links/handshake.js';
-import { MAX_MESSAGE_BYTES } from '../../../src/federation/links/link.js';
+import { MAX_CALL_BYTES, MAX_MESSAGE_BYTES } from '../../../src/federation/links/link.js';
 import { encodeMessage, readMessage } from '../../../src/federation/links/messages.js';
 import { parseLinkToken } from '../../../src/federation/links/tokens.js';
 import { ADMIN, ClusterCa } from '../../../src/security/ca/authority.js';
@@ -138,7 +138,7 @@ describe('links', function () {
       await assert.rejects(link.request('bug', {}), { code: 500, message: 'internal error in the linked cluster' });
       await assert.rejects(link.request('newer', {}), { code: 501 });
       await assert.rejects(link.request('large', {}), { code: 413 });
-      await assert.rejects(link.request('bug', 'x'.repeat(MAX_MESSAGE_BYTES)), { code: 413 });
+      await assert.rejects(link.request('bug', 'x'.repeat(MAX_CALL_BYTES)), { code: 413 });
       const hanging = assert.rejects(link.request('hang', {}, { timeoutMs: 100 }), { code: 504 });
       await called.promise;
       await clock.advance(100);
@@ -158,15 +158,66 @@ describe('links', function () {
       await assert.rejects(ask(true));
     });
 
-    it('end when the link is removed, and the other side says why', async () => {
+    it('are refused while too many are being handled, also if their callers have gone', async () => {
+      const [link, done] = [world.links('b').get('a')!, deferred()];
+      let handled = 0;
+      world.links('a').onRequest('slow', () => (handled++, done.promise));
+      let refusal: unknown;
+      while (!refusal && handled < 20) {
+        const [before, abort] = [handled, new AbortController()];
+        link.request('slow', 'x'.repeat(60_000), { signal: abort.signal }).catch((error: unknown) => {
+          if (error instanceof ApiError) refusal = error.code;
+        });
+        await eventually(() => handled > before || refusal, 'the call has arrived');
+        abort.abort();
+      }
+      assert.deepEqual([refusal, handled], [429, 5]);
+      done.resolve();
+      await link.request('slow', 'x'.repeat(60_000));
+    });
+
+    it('end when the link is removed, and every peer of the other side says so', async () => {
       world.links('a').onStream('idle', () => () => undefined);
       const link = world.links('b').get('a')!;
       const broken = assert.rejects(buffer(await link.openStream('idle', {})));
       await admin('a').remove('b');
       await broken;
-      await withHeartbeats(() => /has no link to this one/.test(world.links('b').warnings().join()), 'b warns');
+      await withHeartbeats(() => link.record.unlinked, 'b has stored it');
+      const { links } = await world.cluster('b').addPeer(false);
+      assert.deepEqual(links.warnings(), ['link a: the other cluster has removed the link: remove it here too']);
+      assert.deepEqual([link.summary().connected, link.summary().unlinked], [false, true]);
       await assert.rejects(link.request('who', {}), { code: 503 });
     });
+  });
+
+  it('count as removed until the other cluster has the link again, as after a restore', async () => {
+    await open({ a: {}, b: {} });
+    await world.link('a', 'b');
+    const link = world.links('b').get('a')!;
+    const { metadata, ...secret } = await world.client('a').get<Secret>(SECRETS, 'kube-system', 'skein-link-b');
+    await admin('a').remove('b');
+    await withHeartbeats(() => link.record.unlinked, 'b has stored it');
+    const restored = { namespace: 'kube-system', name: 'skein-link-b', labels: metadata.labels! };
+    await world.client('a').create<Secret>(SECRETS, { ...secret, metadata: restored });
+    await withHeartbeats(() => link.isConnected() && !link.isUnlinked, 'the link is back');
+  });
+
+  it('are not taken for removed when a peer stops, or when the removal cannot be told', async () => {
+    await open({ a: {}, b: {}, c: {} });
+    await world.link('a', 'b');
+    await world.link('a', 'c');
+    world.cut('b');
+    await eventually(() => world.links('a').get('b')!.sessions.isEmpty, 'a has lost b');
+    await admin('a').remove('b');
+    await eventually(() => !world.links('a').get('b'), 'the link is gone');
+    world.heal('b');
+    await withHeartbeats(() => /has no link to this one/.test(world.links('b').warnings().join()), 'b warns');
+    await world.cluster('a').peers[0]!.stop();
+    await eventually(() => world.links('c').get('a')!.sessions.isEmpty, 'c has lost a');
+    assert.deepEqual(
+      ['b', 'c'].map((name) => world.links(name).get('a')!.isUnlinked),
+      [false, false],
+    );
   });
 
   it('connect three clusters without passing anything on', async () => {

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { Duplex, PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { seededRandom } from '../../../src/base/random.js';
+import { LinkMemory, TotalMemory } from '../../../src/federation/links/memory.js';
 import { MAX_STREAMS, Multiplexer } from '../../../src/federation/links/multiplexer.js';
 import { settle } from '../../../src/testing/manual-clock.js';
 
@@ -15,11 +16,12 @@ function wire(): [Duplex, Duplex] {
   return [end(there, back), end(back, there)];
 }
 
-function endOn(connection: Duplex, dialled: boolean) {
+function endOn(connection: Duplex, dialled: boolean, memory = new LinkMemory(new TotalMemory())) {
   const state = { streams: [] as Duplex[], closed: 0 };
-  const multiplexer = new Multiplexer(connection, dialled, {
+  const multiplexer = new Multiplexer(connection, dialled, memory, {
     onStream: (stream) => state.streams.push(stream),
     onHeard: () => undefined,
+    onUnlinked: () => undefined,
     onClose: () => state.closed++,
   });
   return Object.assign(state, { multiplexer });
@@ -78,6 +80,79 @@ describe('the multiplexer of a link', () => {
     assert.equal(b.multiplexer.open(), undefined);
     own[0]!.destroy();
     assert.ok(b.multiplexer.open());
+  });
+
+  describe('with limited memory', () => {
+    const limits = { linkBytes: 2 * MIB, totalBytes: 3 * MIB };
+    const ids = (count: number) => Array.from({ length: count }, (_, i) => 2 * i + 1);
+    const unread = (count: number) => ids(count).flatMap((id) => [frame(1, id, 0), frame(2, id, 65_536, 65_536)]);
+    const open = (streams: readonly Duplex[]) => streams.filter(({ destroyed }) => !destroyed);
+
+    async function receiving(memory: LinkMemory, frames: readonly Buffer[]) {
+      const [raw, right] = wire();
+      const end = endOn(right, false, memory);
+      raw.resume().write(Buffer.concat(frames));
+      await settle();
+      return end;
+    }
+
+    it("closes a link's largest streams over all its connections, and keeps the small ones", async () => {
+      const total = new TotalMemory(limits);
+      const memory = new LinkMemory(total);
+      const small = await receiving(memory, [frame(1, 1, 0), frame(2, 1, 100, 100)]);
+      const ends = [small];
+      for (let i = 0; i < 4; i++) ends.push(await receiving(memory, unread(20)));
+      const buffered = open(ends.flatMap(({ streams }) => streams)).reduce((sum, one) => sum + one.readableLength, 0);
+      assert.ok(buffered > MIB && buffered <= limits.linkBytes, `${buffered} bytes`);
+      assert.equal(open(small.streams).length, 1);
+      for (const { multiplexer } of ends) multiplexer.close();
+      assert.deepEqual([total.usedBytes, total.windowBytes, total.links.size], [0, 0, 0]);
+    });
+
+    it('takes from the link that uses most when all together use too much', async () => {
+      const total = new TotalMemory(limits);
+      const ends = [];
+      for (const count of [28, 12, 12]) ends.push(await receiving(new LinkMemory(total), unread(count)));
+      const [most, ...others] = ends.map(({ streams }) => open(streams).length);
+      assert.ok(most! < 28 && total.usedBytes <= limits.totalBytes);
+      assert.deepEqual(others, [12, 12]);
+    });
+
+    it('counts empty streams, tiny frames, and replies that are not taken', async () => {
+      const fresh = () => new LinkMemory(new TotalMemory(limits));
+      const empty = await receiving(
+        fresh(),
+        ids(1_000).map((id) => frame(1, id, 0)),
+      );
+      assert.ok(open(empty.streams).length <= 512);
+      const tiny = await receiving(fresh(), [frame(1, 1, 0), ...Array<Buffer>(10_000).fill(frame(2, 1, 1, 1))]);
+      assert.deepEqual(open(tiny.streams), []);
+      const asking = await receiving(
+        fresh(),
+        ids(8).map((id) => frame(1, id, 0)),
+      );
+      for (const stream of asking.streams) stream.end(Buffer.alloc(MIB / 2));
+      assert.equal(open(asking.streams).length, 3);
+    });
+
+    it('does not count what has been read or sent', async () => {
+      const [left, right] = wire();
+      const memory = new LinkMemory(new TotalMemory(limits));
+      const [a, b] = [endOn(left, true), endOn(right, false, memory)];
+      const stream = a.multiplexer.open()!.end(Buffer.alloc(8 * MIB));
+      await settle();
+      b.streams[0]!.pipe(b.streams[0]!);
+      assert.equal((await buffer(stream)).length, 8 * MIB);
+      await settle();
+      assert.equal(memory.usedBytes, 0);
+    });
+
+    it('queues little on a connection that is not read, however many streams write and are reset', () => {
+      const stalled = new Duplex({ read: () => undefined, write: () => undefined });
+      const { multiplexer } = endOn(stalled, true);
+      for (let i = 0; i < 200; i++) multiplexer.open()!.end(Buffer.alloc(65_536)).destroy();
+      assert.ok(stalled.writableLength < MIB);
+    });
   });
 
   const data = frame(2, 1, 65_536, 65_536);

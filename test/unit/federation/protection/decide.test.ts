@@ -35,6 +35,7 @@ function next(state: Partial<State>, more: Partial<Facts> = {}): string {
     peer: undefined,
     isPeerCurrent: more.peer !== undefined,
     silentMs: 30_000,
+    isUnlinked: false,
     registers: {},
     dataAgeMs: 35_000,
     maxDataAgeMs: 300_000,
@@ -82,6 +83,13 @@ describe('the decision of a protection', () => {
     assert.equal(next({ mode, readiness: { ...READY, blockers: ['volume data has no copy yet'] } }), 'stay');
     assert.equal(next({ mode }, { dataAgeMs: 330_001 }), 'stay');
     assert.equal(next({ mode }, { silentMs: undefined }), 'stay');
+  });
+
+  it('takes over from a home that has removed the link only on command', () => {
+    const request = { id: 'one', to: 'Here', epoch: 4, force: true } as const;
+    assert.equal(next({ mode: 'Available' }, { isUnlinked: true }), 'stay');
+    assert.equal(next({}, { isUnlinked: true, registers: SILENT }), 'stay');
+    assert.equal(next({ mode: 'Available', witnessId: undefined }, { isUnlinked: true, request }), 'Starting 5');
   });
 
   it('starts at once only in an epoch that the other cluster released, not in one to which it yielded', () => {
