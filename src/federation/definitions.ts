@@ -1,8 +1,17 @@
-/** Installs the CustomResourceDefinitions of standard multi-cluster kinds. One that is already there, from whatever source, is left alone. */
+/**
+ * Installs the CustomResourceDefinitions of federation, and updates those of an older build. One that somebody else has installed or
+ * changed is left alone, and so is one of a newer build: during an upgrade, both hold the `controllers` role in turn.
+ */
+import { CONTENT_HASH, contentHash } from '../api/definition-content.js';
 import { isAlreadyExists, isNotFound } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
 import { CUSTOMRESOURCEDEFINITIONS, type ResourceRef } from '../api/resource.js';
+import type { CustomResourceDefinition } from '../api/types/apiextensions-v1.js';
 import type { Client } from '../client/client.js';
+
+/** Raise it with every change to one of the definitions. */
+export const REVISION = 1;
+export const REVISION_KEY = 'federation.skein.dev/revision';
 
 export interface Definition {
   readonly resource: ResourceRef;
@@ -41,7 +50,7 @@ export const CONDITIONS = {
   'x-kubernetes-list-map-keys': ['type'],
 };
 
-function manifestOf(definition: Definition): KubeObject {
+export function manifestOf(definition: Definition): KubeObject {
   const { resource, olderVersions = [], shortNames, annotations, spec, status, columns } = definition;
   const { group, kind, version } = resource;
   const manifest = {
@@ -67,15 +76,32 @@ function manifestOf(definition: Definition): KubeObject {
   return JSON.parse(JSON.stringify(manifest)) as KubeObject;
 }
 
-export async function install(client: Client, definitions: readonly Definition[]): Promise<void> {
-  for (const manifest of definitions.map(manifestOf)) {
-    try {
-      await client.get(CUSTOMRESOURCEDEFINITIONS, '', manifest.metadata.name ?? '');
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-      await client.create(CUSTOMRESOURCEDEFINITIONS, manifest).catch((failure: unknown) => {
-        if (!isAlreadyExists(failure)) throw failure;
+function isOutdated({ metadata: { annotations }, spec }: CustomResourceDefinition, revision: number): boolean {
+  return Number(annotations?.[REVISION_KEY]) < revision && annotations?.[CONTENT_HASH] === contentHash(spec.versions);
+}
+
+export async function install(client: Client, manifests: readonly KubeObject[], revision = REVISION): Promise<void> {
+  for (const manifest of manifests as readonly CustomResourceDefinition[]) {
+    const { metadata, spec } = manifest;
+    const annotations = {
+      ...metadata.annotations,
+      [REVISION_KEY]: String(revision),
+      [CONTENT_HASH]: contentHash(spec.versions),
+    };
+    const present = await client
+      .get<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS, '', metadata.name ?? '')
+      .catch((error: unknown) => {
+        if (!isNotFound(error)) throw error;
       });
+    if (!present) {
+      await client
+        .create(CUSTOMRESOURCEDEFINITIONS, { ...manifest, metadata: { ...metadata, annotations } })
+        .catch((error: unknown) => {
+          if (!isAlreadyExists(error)) throw error;
+        });
+    } else if (isOutdated(present, revision)) {
+      const merged = { ...present.metadata, annotations: { ...present.metadata.annotations, ...annotations } };
+      await client.update(CUSTOMRESOURCEDEFINITIONS, { ...present, metadata: merged, spec });
     }
   }
 }

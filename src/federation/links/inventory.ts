@@ -8,7 +8,7 @@ import type { Service } from '../../base/lifecycle.js';
 import { sameJson } from '../../base/same-json.js';
 import type { Client } from '../../client/client.js';
 import { Controller, type ControllerDeps } from '../../client/controller.js';
-import { CONDITIONS, install, listOf, objectOf, TEXT, type Definition } from '../definitions.js';
+import { CONDITIONS, install, listOf, manifestOf, objectOf, TEXT, type Definition } from '../definitions.js';
 import type { LinkManager } from './link-manager.js';
 import type { LinkedCluster } from './linked-cluster.js';
 import { whileFollowing } from './record-keeper.js';
@@ -32,7 +32,7 @@ const HEALTHY = 'ControlPlaneHealthy';
 /** Repairs what somebody else has changed or deleted. */
 const RESYNC_MS = 60_000;
 
-const DEFINITIONS: readonly Definition[] = [
+export const DEFINITIONS: readonly Definition[] = [
   {
     resource: CLUSTERPROFILES,
     spec: objectOf({ displayName: TEXT, clusterManager: objectOf({ name: TEXT }, ['name']) }, ['clusterManager']),
@@ -96,7 +96,7 @@ export function keepInventory(deps: ControllerDeps & { readonly client: Client }
     name: 'link-inventory',
     waitFor: [],
     async reconcile() {
-      await install(client, DEFINITIONS);
+      await install(client, DEFINITIONS.map(manifestOf));
       if (!hasProperty) {
         const property = { metadata: { name: CLUSTER_ID }, spec: { value: links.clusterId } };
         await client.create(CLUSTERPROPERTIES, property).catch((error: unknown) => {

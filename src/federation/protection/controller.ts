@@ -2,7 +2,7 @@
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { withCondition } from '../../api/conditions.js';
-import { isAlreadyExists, isNotFound } from '../../api/errors.js';
+import { isNotFound } from '../../api/errors.js';
 import { FENCING_NAMESPACE, stateLeaseName } from '../../api/federation/fencing.js';
 import {
   PROTECTION_FINALIZER,
@@ -11,11 +11,12 @@ import {
   type Protection,
   type ProtectionCondition,
 } from '../../api/federation/protection.js';
-import { CUSTOMRESOURCEDEFINITIONS, LEASES } from '../../api/resource.js';
+import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { createEventRecorder } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
+import { install } from '../definitions.js';
 import { CALL_TIMEOUT_MS, callRegister } from '../lease/lease-calls.js';
 import { PermitIssuer } from '../lease/permit-issuer.js';
 import { findLease, registerKey, registerLeaseName } from '../lease/register-store.js';
@@ -63,7 +64,11 @@ export function protectionController(environment: FederationEnvironment, data: P
     reconcile,
     workers: 4,
   });
-  const installer = new Controller(environment, { name: 'protection-definition', waitFor: [], reconcile: install });
+  const installer = new Controller(environment, {
+    name: 'protection-definition',
+    waitFor: [],
+    reconcile: () => install(client, [PROTECTION_DEFINITION]),
+  });
   const acceptor = new Controller(environment, {
     name: 'protection-offers',
     waitFor: [protections],
@@ -82,12 +87,6 @@ export function protectionController(environment: FederationEnvironment, data: P
     for (const { name } of links.list()) acceptor.queue.add(name);
     protections.list().forEach(queue);
   };
-
-  async function install(): Promise<void> {
-    await client.create(CUSTOMRESOURCEDEFINITIONS, PROTECTION_DEFINITION).catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
-  }
 
   async function acceptOffers(name: string, signal: AbortSignal): Promise<ReconcileResult> {
     const link = links.get(name);

@@ -2,7 +2,7 @@
 import { ServiceGroup } from '../../base/lifecycle.js';
 import { Controller } from '../../client/controller.js';
 import type { EndpointHosts } from '../../node/proxy/host-endpoints.js';
-import { install } from '../definitions.js';
+import { install, manifestOf } from '../definitions.js';
 import { whileFollowing } from '../links/record-keeper.js';
 import type { FederationEnvironment, FederationPart } from '../part.js';
 import { Catalog } from './catalog.js';
@@ -28,7 +28,7 @@ export function servicesPart({ address, peers, hosts }: ServicesSettings): Feder
       return new ServiceGroup('services', services, environment.log);
     },
     whileElected(environment) {
-      const reconcile = () => install(environment.client, DEFINITIONS);
+      const reconcile = () => install(environment.client, DEFINITIONS.map(manifestOf));
       const installer = new Controller(environment, { name: 'service-definitions', waitFor: [], reconcile });
       const services = [
         whileFollowing(environment.links, installer, () => installer.queue.add('definitions')),

@@ -2,13 +2,14 @@
  * Installs and upgrades the CustomResourceDefinitions of Gateway API. A definition that somebody else installed or changed is left alone,
  * and with `definitions: external` in the ConfigMap `kube-system/skein-gateway` none is created or updated.
  */
+import { CONTENT_HASH, contentHash } from '../../../../api/definition-content.js';
 import { isAlreadyExists } from '../../../../api/errors.js';
 import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS } from '../../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';
 import type { ConfigMap } from '../../../../api/types/core-v1.js';
 import { Controller } from '../../../../client/controller.js';
 import type { SharedDeps } from '../../deps.js';
-import { CONTENT_HASH, contentHash, DEFINITION_HASH, gatewayDefinitions } from './definitions.js';
+import { DEFINITION_HASH, gatewayDefinitions } from './definitions.js';
 
 const hashOf = ({ metadata }: CustomResourceDefinition) => metadata.annotations?.[DEFINITION_HASH];
 

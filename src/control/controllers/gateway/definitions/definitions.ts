@@ -1,5 +1,6 @@
 /** The CustomResourceDefinitions of Gateway API, as its standard channel has them, for what is served here. */
 import { createHash } from 'node:crypto';
+import { CONTENT_HASH, contentHash } from '../../../../api/definition-content.js';
 import { GATEWAY_GROUP } from '../../../../api/gateway/references.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';
 import { gateway, gatewayClass, referenceGrant } from './gateways.js';
@@ -10,21 +11,6 @@ import { object, type Schema } from './schema.js';
 const RELEASE = 'v1.6.1';
 /** Changes when a definition does; on definitions that somebody else made it is missing. */
 export const DEFINITION_HASH = 'skein.dev/definition';
-/** Of the versions and schemas as skein wrote them. It no longer matches once somebody has applied other ones. */
-export const CONTENT_HASH = 'skein.dev/definition-content';
-
-const withSortedKeys = (_: string, value: unknown) =>
-  value !== null && typeof value === 'object' && !Array.isArray(value)
-    ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)))
-    : value;
-
-export function contentHash(versions: readonly { readonly name: string; readonly schema?: unknown }[]): string {
-  const content = JSON.stringify(
-    versions.map(({ name, schema }) => [name, schema]),
-    withSortedKeys,
-  );
-  return createHash('sha256').update(content).digest('hex').slice(0, 16);
-}
 
 const AGE = { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' };
 const column = (name: string, jsonPath: string) => ({ name, type: 'string', jsonPath });

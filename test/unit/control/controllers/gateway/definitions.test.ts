@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { CONTENT_HASH, contentHash } from '../../../../../src/api/definition-content.js';
 import { defaulted } from '../../../../../src/api/customresources/defaulting.js';
 import { validateDefinition } from '../../../../../src/api/customresources/definition-validation.js';
 import { brokenRules } from '../../../../../src/api/customresources/expressions.js';
@@ -10,8 +11,6 @@ import type { CustomResourceDefinition } from '../../../../../src/api/types/apie
 import type { ConfigMap } from '../../../../../src/api/types/core-v1.js';
 import { gatewayDefinitionsController } from '../../../../../src/control/controllers/gateway/definitions/controller.js';
 import {
-  CONTENT_HASH,
-  contentHash,
   DEFINITION_HASH,
   gatewayDefinitions,
 } from '../../../../../src/control/controllers/gateway/definitions/definitions.js';
