@@ -89,7 +89,7 @@ export function judge(serviceExport: ServiceExport, service: Service | undefined
   if (spec.type === 'ExternalName') return unfit('a Service of type ExternalName cannot be exported');
   if (spec.clusterIP === 'None') {
     return unfit(
-      'a headless Service resolves to pod addresses, which lead elsewhere in another cluster because pod ranges may overlap; ' +
+      'headless Services are not supported: they resolve to pod addresses, and a link does not route those; ' +
         'export a ClusterIP Service, or one for each pod',
     );
   }

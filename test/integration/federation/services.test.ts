@@ -225,7 +225,7 @@ describe('Services across clusters', function () {
     await serve('a', 'shop', 'udp', { ports: [{ port: 53, protocol: 'UDP' }] });
     await serve('a', 'shop', 'alias', { type: 'ExternalName', externalName: 'example.com' });
     await world.client('a').create(SERVICEEXPORTS, { metadata: { namespace: 'shop', name: 'missing' } });
-    await reports('a', 'shop/headless', 'Valid', /^False InvalidServiceType: .*pod ranges may overlap/);
+    await reports('a', 'shop/headless', 'Valid', /^False InvalidServiceType: .*a link does not route those/);
     await reports('a', 'shop/udp', 'Valid', /^False InvalidServiceType: only TCP/);
     await reports('a', 'shop/alias', 'Valid', /^False InvalidServiceType: .*ExternalName/);
     await reports('a', 'shop/missing', 'Valid', /^False NoService/);
