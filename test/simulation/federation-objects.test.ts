@@ -1,9 +1,11 @@
 /** What travels with a protected namespace, what a standby refuses, and what it says beforehand; on whole simulated agents. */
 import assert from 'node:assert/strict';
+import { CONTENT_HASH, contentHash } from '../../src/api/definition-content.js';
 import { PROTECTIONS, SERVING, STANDBY_FOR, type Protection } from '../../src/api/federation/protection.js';
 import type { KubeObject } from '../../src/api/object.js';
 import * as kinds from '../../src/api/resource.js';
 import type { ResourceRef } from '../../src/api/resource.js';
+import type { CustomResourceDefinition } from '../../src/api/types/apiextensions-v1.js';
 import type { Deployment } from '../../src/api/types/apps-v1.js';
 import type { Secret, Service } from '../../src/api/types/core-v1.js';
 import type { Ingress } from '../../src/api/types/networking-v1.js';
@@ -98,6 +100,16 @@ describe('the objects of a protected namespace', function () {
           ...deployment('made', 0),
           metadata: { namespace: SHOP, name: 'made', ownerReferences: [owner] },
         } as KubeObject),
+      );
+      const installed = one<CustomResourceDefinition>(
+        a,
+        kinds.CUSTOMRESOURCEDEFINITIONS,
+        'protections.federation.skein.dev',
+      );
+      assert.equal(
+        installed.metadata.annotations?.[CONTENT_HASH],
+        contentHash(installed.spec.versions),
+        'a newer build may update it',
       );
       await says(world, a, /skein protect shop --accept-crd widgets\.example\.com/);
       await patchSpec(world, b, { acceptedKinds: ['widgets.example.com'] });

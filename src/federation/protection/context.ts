@@ -4,6 +4,7 @@ import type { Link } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 import type { DataScope, ProtectedData } from './data.js';
 import { overridesHere, type Exporter } from './exporter.js';
+import { loadAddresses } from './objects/address-store.js';
 import { admit, type Arrivals } from './objects/arrivals.js';
 import { takeInventory, type Inventory } from './objects/inventory.js';
 import type { State } from './state.js';
@@ -34,7 +35,7 @@ export async function storedArrivals(context: Context): Promise<Arrivals & { rea
   const bundle = await exporter.load(state);
   const inventory = await takeInventory(environment.client, namespace);
   const destination = {
-    clusterId: environment.links.clusterId,
+    addresses: await loadAddresses(environment.client, namespace),
     overrides: overridesHere(protection),
     acceptedKinds: [...(protection.spec.acceptedKinds ?? []), ...(state.kinds ?? [])],
   };

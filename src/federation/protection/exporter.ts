@@ -6,12 +6,12 @@ import { NAMESPACES, type ResourceRef } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { shortHash } from '../lease/register-store.js';
 import { bundleOf, loadBundle, type Bundle } from './objects/bundle.js';
-import { isDerived, select, takeInventory } from './objects/inventory.js';
+import { isDerived, select, takeInventory, type Selection } from './objects/inventory.js';
 import type { State } from './state.js';
 
-export interface Export {
+export interface Export extends Omit<Selection, 'objects'> {
+  /** Of any size. */
   readonly bundle: Bundle;
-  readonly leftBehind: readonly string[];
 }
 
 export const overridesHere = ({ spec }: Protection): Overrides | undefined =>
@@ -37,7 +37,6 @@ export class Exporter {
 
   constructor(
     private readonly client: Client,
-    private readonly clusterId: string,
     private readonly namespace: string,
   ) {}
 
@@ -49,9 +48,9 @@ export class Exporter {
   }
 
   async collect(protection: Protection, state: State): Promise<Export> {
-    const { client, clusterId, namespace } = this;
+    const { client, namespace } = this;
     const stored = await this.load(state);
-    if (stored && state.complete) return { bundle: stored, leftBehind: [] };
+    if (stored && state.complete) return { bundle: stored, leftBehind: [], addresses: new Map() };
     const inventory = await takeInventory(client, namespace);
     // Checked last: the deletion of a namespace must not reach the standby as an empty list.
     const present = await find(client, NAMESPACES, namespace);
@@ -67,10 +66,10 @@ export class Exporter {
     const versions = sources.map(({ metadata }) => `${metadata.uid}/${metadata.resourceVersion}`);
     const fingerprint = shortHash(JSON.stringify([overrides, stored?.digest, versions]));
     if (this.last?.fingerprint === fingerprint) return this.last;
-    const { objects, leftBehind } = select(inventory, { clusterId, overrides }, stored?.objects ?? []);
+    const { objects, ...rest } = select(inventory, overrides, stored?.objects ?? []);
     const bundle = bundleOf(objects);
     const isSame = this.last?.bundle.digest === bundle.digest;
-    this.last = { fingerprint, leftBehind, bundle: isSame && this.last ? this.last.bundle : bundle };
+    this.last = { ...rest, fingerprint, bundle: isSame && this.last ? this.last.bundle : bundle };
     return this.last;
   }
 }

@@ -28,7 +28,7 @@ import {
   type Offer,
   type Report,
 } from './messages.js';
-import type { Bundle } from './objects/bundle.js';
+import { requireSendable, type Bundle } from './objects/bundle.js';
 import { confirmedState, confirmMajority, STATE_OF, stateIn, type State } from './state.js';
 
 const refusal = (message: string) => new ApiError(403, 'Forbidden', message);
@@ -101,15 +101,17 @@ export class ProtectionHandlers {
   }
 
   private async bundleFor(link: Link, { namespace, protection, state }: Subject): Promise<Bundle> {
-    const { client, links } = this.environment;
+    const { client } = this.environment;
     if (!link.offered.includes(namespace)) {
       throw refusal(`the home does not offer the namespace: run "skein link share ${link.name} ${namespace}" there`);
     }
     if (roleOf(state.phase) !== 'Home' || protection.metadata.deletionTimestamp)
       throw refusal('the home sends no more objects');
-    const exporter = this.exporters.get(namespace) ?? new Exporter(client, links.clusterId, namespace);
+    const exporter = this.exporters.get(namespace) ?? new Exporter(client, namespace);
     this.exporters.set(namespace, exporter);
-    return (await this.turns.take(namespace, () => exporter.collect(protection, state))).bundle;
+    const { bundle } = await this.turns.take(namespace, () => exporter.collect(protection, state));
+    requireSendable(bundle);
+    return bundle;
   }
 
   private async absence(link: Link, asked: { namespace: string; id: string }): Promise<Absence> {
@@ -148,8 +150,6 @@ export class ProtectionHandlers {
   private async homeDetails(link: Link, subject: Subject): Promise<Partial<Report>> {
     try {
       const bundle = await this.bundleFor(link, subject);
-      // Throws if it is too large to be sent.
-      bundle.parts();
       return { digest: bundle.digest, claims: subject.state.claims };
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;

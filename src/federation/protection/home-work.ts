@@ -8,8 +8,10 @@ import { scopeOf, storedArrivals, type Context } from './context.js';
 import { isDefinition, type Arrival, type Refusal } from './objects/arrivals.js';
 import type { Pending } from './data.js';
 import { MAX_CLAIMS } from './messages.js';
-import { bundleOf, deleteBundles, saveBundle } from './objects/bundle.js';
+import { saveAddresses } from './objects/address-store.js';
+import { bundleOf, deleteBundles, requireSendable, saveBundle } from './objects/bundle.js';
 import { isLocal } from './objects/inventory.js';
+import { objectKey } from './objects/kinds.js';
 import { restore } from './objects/restore.js';
 import { sweep } from './objects/sweep.js';
 
@@ -56,8 +58,12 @@ export async function saveAndRemove(context: Context): Promise<Pending> {
   const { environment, exporter, namespace, protection } = context;
   const { client } = environment;
   if (!context.state.complete) {
-    const { bundle: all } = await exporter.collect(protection, context.state);
-    const refused = new Set((await exporter.load(context.state))?.objects.map(({ metadata }) => metadata.name));
+    const { bundle: all, addresses } = await exporter.collect(protection, context.state);
+    // A move that cannot be finished stops nothing. A home that was replaced must stop in any case.
+    if (context.state.phase === 'Stopping') requireSendable(all);
+    const absent = (await exporter.load(context.state))?.objects ?? [];
+    await saveAddresses(client, namespace, addresses, new Set(absent.map(objectKey)));
+    const refused = new Set(absent.map(({ metadata }) => metadata.name));
     const names = all.objects.filter(isDefinition).map(({ metadata }) => metadata.name ?? '');
     const kinds = [...new Set([...(context.state.kinds ?? []), ...names.filter((name) => !refused.has(name))])];
     await context.update({

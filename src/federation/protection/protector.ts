@@ -61,7 +61,7 @@ export class Protector implements Context {
     ({ environment: this.environment, data: this.data } = deps);
     this.namespace = protection.metadata.name ?? '';
     this.state = stateIn(lease);
-    this.exporter = new Exporter(this.environment.client, this.environment.links.clusterId, this.namespace);
+    this.exporter = new Exporter(this.environment.client, this.namespace);
     this.contacts = new Contacts(this, deps.issuer);
     this.work = new PhaseWork(this, this.contacts, deps.issuer);
   }

@@ -15,6 +15,7 @@
  * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the address's link; if no
  * endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
+import { ADDRESS, POOL, SHARED } from '../../../api/load-balancer-annotations.js';
 import { keyOf } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { nodesOnLink } from './links.js';
@@ -53,10 +54,6 @@ export interface AddressPlan {
   readonly assignments: ReadonlyMap<string, Assignment>;
   readonly holders: ReadonlyMap<string, string>;
 }
-
-const ADDRESS = ['skein.dev/addresses', 'metallb.io/loadBalancerIPs', 'metallb.universe.tf/loadBalancerIPs'];
-const POOL = ['skein.dev/address-pool', 'metallb.io/address-pool', 'metallb.universe.tf/address-pool'];
-const SHARED = ['skein.dev/allow-shared-ip', 'metallb.io/allow-shared-ip', 'metallb.universe.tf/allow-shared-ip'];
 
 export const isOurs = ({ spec, metadata }: Service): boolean =>
   spec?.type === 'LoadBalancer' &&

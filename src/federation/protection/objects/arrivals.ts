@@ -4,10 +4,10 @@
  */
 import type { Overrides } from '../../../api/federation/protection.js';
 import type { KubeObject } from '../../../api/object.js';
-import { CUSTOMRESOURCEDEFINITIONS, groupResourceOf, SERVICES, type ResourceRef } from '../../../api/resource.js';
+import { CUSTOMRESOURCEDEFINITIONS, groupResourceOf, type ResourceRef } from '../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../api/types/apiextensions-v1.js';
-import type { Service } from '../../../api/types/core-v1.js';
 import type { Role } from '../../../api/types/rbac-v1.js';
+import { restoreAddresses, type AddressBook } from './addresses.js';
 import { isClusterBound, portableDefinition, type Inventory, type Item } from './inventory.js';
 import {
   BUILT_IN,
@@ -18,14 +18,16 @@ import {
   isOwnKind,
   isWorkload,
   kindOfDefinition,
+  objectKey,
   ROLES,
 } from './kinds.js';
 import { applyOverrides } from './overrides.js';
-import { portable, restoreAddresses } from './portable.js';
+import { portable } from './portable.js';
 import { byName, rbacRefusal } from './rbac.js';
 
 export interface Destination {
-  readonly clusterId: string;
+  /** From this cluster's own record, never from the other cluster. */
+  readonly addresses: AddressBook;
   /** Undefined in the cluster that created the protection. */
   readonly overrides: Overrides | undefined;
   /** Names of CustomResourceDefinitions. */
@@ -46,6 +48,8 @@ export interface Arrivals {
   /** In the order in which to create them; missing definitions first. */
   readonly accepted: readonly Arrival[];
   readonly refused: readonly Refusal[];
+  /** About accepted objects. */
+  readonly warnings: readonly string[];
 }
 
 export const refusalText = ({ source, why }: Refusal): string => `${displayName(source)}: ${why}`;
@@ -63,6 +67,7 @@ export const isDefinition = (object: KubeObject): boolean => isOfKind(object, CU
 export function admit(objects: readonly KubeObject[], here: Inventory, destination: Destination): Arrivals {
   const accepted: Arrival[] = [];
   const refused: Refusal[] = [];
+  const warnings: string[] = [];
   const custom = new Map(
     here.kinds.filter((kind) => !BUILT_IN.includes(kind)).map((kind) => [`${kind.group}/${kind.kind}`, kind]),
   );
@@ -100,9 +105,11 @@ export function admit(objects: readonly KubeObject[], here: Inventory, destinati
   function admitObject(source: KubeObject): Item | string {
     const kind = builtInKindOf(source) ?? customKindOf(source);
     if (typeof kind === 'string') return kind;
-    const object = portable(kind, source, here.namespace);
+    const { object } = portable(kind, source, here.namespace);
     if (isClusterBound({ kind, object })) return 'it is valid in one cluster only';
-    if (kind === SERVICES) restoreAddresses(object as Service, destination.clusterId);
+    const addresses = destination.addresses.get(objectKey(object));
+    const warning = addresses && restoreAddresses(object, addresses);
+    if (warning) warnings.push(`${displayName(object)} ${warning}`);
     if (destination.overrides) applyOverrides(object, destination.overrides);
     return rbacRefusal(kind, object, lookup) ?? { kind, object };
   }
@@ -118,5 +125,5 @@ export function admit(objects: readonly KubeObject[], here: Inventory, destinati
       refused.push({ source, why: 'it is malformed' });
     }
   }
-  return { accepted: accepted.sort((a, b) => rankOf(a.kind) - rankOf(b.kind)), refused };
+  return { accepted: accepted.sort((a, b) => rankOf(a.kind) - rankOf(b.kind)), refused, warnings };
 }

@@ -1,9 +1,11 @@
 /**
  * A namespace's objects as one compressed `List`, and its place in a cluster: Secrets in kube-system. No controller looks into them, and they
  * are encrypted on disk and hidden from a voting witness as all Secrets are.
+ *
+ * The limits apply to what crosses a link. What a cluster saves for itself has none, or a former home could not remove a large namespace.
  */
 import { createHash } from 'node:crypto';
-import { gunzipSync, gzipSync } from 'node:zlib';
+import { gunzipSync, gzipSync, type ZlibOptions } from 'node:zlib';
 import { isRecord } from '../../../base/is-record.js';
 import { parseJson, stringifyJson } from '../../../base/json.js';
 import { ApiError, badRequest, isAlreadyExists } from '../../../api/errors.js';
@@ -25,6 +27,7 @@ export interface Bundle {
   /** Of the JSON, since compression differs between versions. */
   readonly digest: string;
   readonly objects: readonly KubeObject[];
+  readonly jsonBytes: number;
   /** Base64. */
   readonly parts: () => readonly string[];
 }
@@ -33,17 +36,23 @@ const digestOf = (bytes: Uint8Array) => createHash('sha256').update(bytes).diges
 const tooLarge = (limit: string) => new ApiError(413, 'RequestEntityTooLarge', `the namespace has more than ${limit}`);
 
 export function bundleOf(objects: readonly KubeObject[]): Bundle {
-  if (objects.length > MAX_OBJECTS) throw tooLarge(`${MAX_OBJECTS} objects`);
   const encode = () => Buffer.from(stringifyJson({ apiVersion: 'v1', kind: 'List', items: objects }));
   const json = encode();
-  if (json.length > MAX_BYTES) throw tooLarge(`${MAX_BYTES / 2 ** 20} MiB of objects`);
   let parts: string[] | undefined;
-  return { digest: digestOf(json), objects, parts: () => (parts ??= split(gzipSync(encode()))) };
+  const jsonBytes = json.length;
+  return { digest: digestOf(json), objects, jsonBytes, parts: () => (parts ??= split(gzipSync(encode()))) };
+}
+
+/** Throws a 413. */
+export function requireSendable({ objects, jsonBytes, parts }: Bundle): void {
+  if (objects.length > MAX_OBJECTS) throw tooLarge(`${MAX_OBJECTS} objects`);
+  if (jsonBytes > MAX_BYTES) throw tooLarge(`${MAX_BYTES / 2 ** 20} MiB of objects`);
+  if (parts().length > MAX_PARTS)
+    throw tooLarge(`${(MAX_PARTS * PART_BYTES) / 2 ** 20} MiB of objects after compression`);
 }
 
 function split(packed: Buffer): string[] {
   const count = Math.ceil(packed.length / PART_BYTES);
-  if (count > MAX_PARTS) throw tooLarge(`${(MAX_PARTS * PART_BYTES) / 2 ** 20} MiB of objects after compression`);
   return Array.from({ length: count }, (_, i) =>
     packed.subarray(i * PART_BYTES, (i + 1) * PART_BYTES).toString('base64'),
   );
@@ -58,19 +67,49 @@ const isObject = (value: unknown): value is KubeObject =>
 
 /** Checks the digest, the limits, and that each item has a kind and a name. Nothing else about the items is known to be valid. */
 export function unpack(parts: readonly string[], digest: string): Bundle {
+  const bundle = decode(parts, digest, { maxOutputLength: MAX_BYTES });
+  requireSendable(bundle);
+  return bundle;
+}
+
+function decode(parts: readonly string[], digest: string, options: ZlibOptions = {}): Bundle {
   const packed = Buffer.concat(parts.map((part) => Buffer.from(part, 'base64')));
   const own = split(packed);
-  const json = gunzipSync(packed, { maxOutputLength: MAX_BYTES });
+  const json = gunzipSync(packed, options);
   if (digestOf(json) !== digest) throw badRequest('the objects do not match their digest');
   const list = parseJson(json.toString());
   const items = isRecord(list) ? list['items'] : undefined;
-  if (!Array.isArray(items) || items.length > MAX_OBJECTS || !items.every(isObject))
-    throw badRequest('the objects are malformed');
-  return { digest, objects: items, parts: () => own };
+  if (!Array.isArray(items) || !items.every(isObject)) throw badRequest('the objects are malformed');
+  return { digest, objects: items, jsonBytes: json.length, parts: () => own };
 }
 
 /** Namespaces have no dots, so the names of two cannot collide. */
 const secretName = (namespace: string, slot: Slot, index: number) => `protection-${namespace}.${slot}.${index}`;
+
+/** Creates or replaces one of the Secrets that {@link deleteBundles} finds. */
+export async function saveSecret(
+  client: Client,
+  namespace: string,
+  name: string,
+  data: Record<string, string>,
+): Promise<void> {
+  const secret: Secret = {
+    metadata: {
+      namespace: FENCING_NAMESPACE,
+      name,
+      labels: { [BUNDLE_OF]: namespace },
+      annotations: { 'skein.dev/partition': 'majority' },
+    },
+    type: 'federation.skein.dev/objects',
+    data,
+  };
+  try {
+    await client.create(SECRETS, secret);
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+    await client.update(SECRETS, secret);
+  }
+}
 
 /** Into the slot that `inUse` does not occupy, unless one is given. It counts once the state refers to it. */
 export async function saveBundle(
@@ -82,22 +121,7 @@ export async function saveBundle(
 ): Promise<StoredBundle> {
   const parts = bundle.parts();
   for (const [index, part] of parts.entries()) {
-    const secret: Secret = {
-      metadata: {
-        namespace: FENCING_NAMESPACE,
-        name: secretName(namespace, slot, index),
-        labels: { [BUNDLE_OF]: namespace },
-        annotations: { 'skein.dev/partition': 'majority' },
-      },
-      type: 'federation.skein.dev/objects',
-      data: { 'objects.gz': part },
-    };
-    try {
-      await client.create(SECRETS, secret);
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-      await client.update(SECRETS, secret);
-    }
+    await saveSecret(client, namespace, secretName(namespace, slot, index), { 'objects.gz': part });
   }
   const surplus = (name: string) =>
     name.startsWith(`protection-${namespace}.${slot}.`) && Number(name.split('.')[2]) >= parts.length;
@@ -113,7 +137,7 @@ export async function loadBundle(
   const read = (_: unknown, index: number) =>
     client.get<Secret>(SECRETS, FENCING_NAMESPACE, secretName(namespace, slot, index));
   const secrets = await Promise.all(Array.from({ length: parts }, read));
-  return unpack(
+  return decode(
     secrets.map(({ data }) => data?.['objects.gz'] ?? ''),
     digest,
   );

@@ -11,6 +11,7 @@ import type { Job } from '../../../api/types/batch-v1.js';
 import type { Pod, Secret, Service } from '../../../api/types/core-v1.js';
 import type { Role } from '../../../api/types/rbac-v1.js';
 import type { Client } from '../../../client/client.js';
+import type { AddressBook, Addresses } from './addresses.js';
 import {
   BUILT_IN,
   CLUSTERROLES,
@@ -23,7 +24,7 @@ import {
   ROLES,
 } from './kinds.js';
 import { revertOverrides } from './overrides.js';
-import { noteAddresses, portable } from './portable.js';
+import { portable } from './portable.js';
 import { byName, rbacRefusal, type RoleLookup } from './rbac.js';
 
 /** Label of an object that stays in its cluster. Workloads cannot have it: nothing may run in a standby. */
@@ -117,23 +118,27 @@ export interface Selection {
   readonly objects: readonly KubeObject[];
   /** What a user might expect to travel, with the reason why it does not. */
   readonly leftBehind: readonly string[];
+  /** What the objects ask for in this cluster. It is not sent. */
+  readonly addresses: AddressBook;
 }
 
-export interface Origin {
-  readonly clusterId: string;
-  /** Undefined in the cluster that created the protection. */
-  readonly overrides: Overrides | undefined;
-}
-
-/** @param refused objects that came from the other cluster and could not be created here: they must not get lost on the way back. */
-export function select(inventory: Inventory, origin: Origin, refused: readonly KubeObject[]): Selection {
+/**
+ * @param overrides undefined in the cluster that created the protection.
+ * @param refused objects that came from the other cluster and could not be created here: they must not get lost on the way back.
+ */
+export function select(
+  inventory: Inventory,
+  overrides: Overrides | undefined,
+  refused: readonly KubeObject[],
+): Selection {
   const objects = new Map(refused.map((object) => [objectKey(object), object]));
   const leftBehind: string[] = [];
+  const addresses = new Map<string, Addresses>();
   for (const item of inventory.items) {
     const { kind, object } = item;
     const isGoing = object.metadata.deletionTimestamp !== undefined;
     if (isGoing || isDerived(item, inventory) || isFinished(item) || isClusterBound(item) || isLocal(item)) continue;
-    const copy = portable(kind, object, inventory.namespace);
+    const { object: copy, addresses: own } = portable(kind, object, inventory.namespace);
     const refusal = rbacRefusal(kind, object, inventory);
     if (refusal) {
       leftBehind.push(`${displayName(copy)} ${refusal}`);
@@ -141,15 +146,19 @@ export function select(inventory: Inventory, origin: Origin, refused: readonly K
     }
     if (kind === kinds.SERVICES) {
       const { spec } = object as Service;
-      noteAddresses(copy as Service, object as Service, origin.clusterId);
       if (!spec?.selector && spec?.type !== 'ExternalName')
         leftBehind.push(`the endpoints of ${displayName(copy)}, which has no selector`);
     }
-    if (origin.overrides) revertOverrides(copy, origin.overrides);
+    if (own) addresses.set(objectKey(copy), own);
+    if (overrides) revertOverrides(copy, overrides);
     objects.set(objectKey(copy), copy);
     const definition = isOwnKind(kind) ? undefined : inventory.definitions.get(groupResourceOf(kind));
     const sent = definition && portableDefinition(definition);
     if (sent) objects.set(objectKey(sent), sent);
   }
-  return { objects: [...objects].sort(([a], [b]) => compareText(a, b)).map(([, object]) => object), leftBehind };
+  return {
+    objects: [...objects].sort(([a], [b]) => compareText(a, b)).map(([, object]) => object),
+    leftBehind,
+    addresses,
+  };
 }

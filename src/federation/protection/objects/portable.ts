@@ -2,15 +2,14 @@
  * An object without what belongs to one cluster: status, uids, addresses, bindings. Pure. The sender applies this, and the receiver applies it
  * again, because it does not trust the sender.
  */
-import { isRecord } from '../../../base/is-record.js';
 import type { KubeObject, ObjectMeta } from '../../../api/object.js';
 import { storageClassOf, namesStorageClass } from '../../../api/quota/usage.js';
 import * as kinds from '../../../api/resource.js';
 import { apiVersionOf, type ResourceRef } from '../../../api/resource.js';
 import { generatedJobLabels } from '../../../api/strategy/job.js';
 import type { Job } from '../../../api/types/batch-v1.js';
-import type { PersistentVolumeClaim, Pod, Service, ServiceAccount, ServiceSpec } from '../../../api/types/core-v1.js';
-import { shortHash } from '../../lease/register-store.js';
+import type { PersistentVolumeClaim, Pod, Service, ServiceAccount } from '../../../api/types/core-v1.js';
+import { takeAddresses, type Addresses } from './addresses.js';
 
 /** Prefixes of annotations that controllers write. */
 const MACHINE_ANNOTATIONS = [
@@ -41,7 +40,13 @@ function portableMetadata({ name, labels, annotations, ownerReferences }: Object
   };
 }
 
-export function portable(kind: ResourceRef, source: KubeObject, namespace: string): KubeObject {
+export interface Portable {
+  readonly object: KubeObject;
+  /** Those that were taken from it. */
+  readonly addresses: Addresses | undefined;
+}
+
+export function portable(kind: ResourceRef, source: KubeObject, namespace: string): Portable {
   const { status: _, ...rest } = source;
   const metadata = portableMetadata(source.metadata, namespace);
   const object: KubeObject = structuredClone({ ...rest, apiVersion: apiVersionOf(kind), kind: kind.kind, metadata });
@@ -51,13 +56,12 @@ export function portable(kind: ResourceRef, source: KubeObject, namespace: strin
   if (kind === kinds.SERVICEACCOUNTS) drop(object as ServiceAccount, 'secrets');
   if (kind === kinds.JOBS) portableJob(object as Job);
   if (kind === kinds.PODS) portablePod(object as Pod);
-  return object;
+  return { object, addresses: takeAddresses(object) };
 }
 
 function portableService({ spec }: Service): void {
-  drop(spec, 'clusterIPs', 'ipFamilies', 'healthCheckNodePort', 'externalIPs', 'loadBalancerIP');
+  drop(spec, 'clusterIPs', 'ipFamilies', 'healthCheckNodePort');
   if (spec?.clusterIP !== 'None') drop(spec, 'clusterIP');
-  if (spec?.type === 'ClusterIP') drop(spec, 'externalTrafficPolicy');
   if (spec?.type !== 'NodePort') for (const port of spec?.ports ?? []) drop(port, 'nodePort');
 }
 
@@ -82,29 +86,6 @@ function portablePod({ spec }: Pod): void {
   for (const container of [...(spec.initContainers ?? []), ...spec.containers]) {
     if (container.volumeMounts) container.volumeMounts = container.volumeMounts.filter(isOwn);
   }
-}
-
-const addressesKey = (clusterId: string) => `federation.skein.dev/addresses-${shortHash(clusterId).slice(0, 8)}`;
-
-/** Addresses that a user gave a Service hold in one cluster only. They travel in an annotation, so that they are back when the Service is. */
-export function noteAddresses(copy: Service, { spec }: Service, clusterId: string): void {
-  if (!spec?.externalIPs?.length && !spec?.loadBalancerIP) return;
-  const note = JSON.stringify(addressFields(spec));
-  copy.metadata.annotations = { ...copy.metadata.annotations, [addressesKey(clusterId)]: note };
-}
-
-export function restoreAddresses(service: Service, clusterId: string): void {
-  const noted = takeNote(service, addressesKey(clusterId));
-  if (isRecord(noted)) service.spec = { ...service.spec, ...addressFields(noted) };
-}
-
-function addressFields({ externalIPs, loadBalancerIP, externalTrafficPolicy, type }: ServiceSpec): ServiceSpec {
-  const hasOwnPolicy = type !== 'ClusterIP' && type !== undefined;
-  return {
-    ...(externalIPs ? { externalIPs } : {}),
-    ...(loadBalancerIP ? { loadBalancerIP } : {}),
-    ...(externalTrafficPolicy && !hasOwnPolicy ? { externalTrafficPolicy } : {}),
-  };
 }
 
 /** Removes an annotation and returns its JSON; undefined if it has none, since users can write anything there. */

@@ -2,7 +2,7 @@
  * Removes a namespace's objects from a cluster that is no longer its home, after they were saved. Claims and ServiceAccounts stay: the first
  * hold the data, and tokens depend on the second. So does everything that is neither saved nor made by a controller, unless it runs pods.
  */
-import { isConflict, isNotFound } from '../../../api/errors.js';
+import { ApiError, isConflict, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, SERVICEACCOUNTS, STATEFULSETS } from '../../../api/resource.js';
 import type { Client } from '../../../client/client.js';
@@ -58,11 +58,15 @@ export async function sweep(
   const running = items.filter(({ kind }) => isCustom(kind) || isWorkload(kind));
   // Pods shut down with their Services, Secrets and NetworkPolicies in place.
   const batch = running.length > 0 ? running : items;
+  // An object whose deletion is refused, by a webhook for instance, must not keep the others running.
+  const failures: unknown[] = [];
   for (const item of batch) {
     await remove(client, item, claimOwners).catch((error: unknown) => {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
+      if (!(error instanceof ApiError) || error.code > 500) throw error;
+      if (!isNotFound(error) && !isConflict(error)) failures.push(error);
     });
   }
+  if (failures.length > 0) throw failures[0];
   const last = batch.at(-1);
   return last && `waiting for ${displayName({ ...last.object, kind: last.kind.kind })} to be deleted`;
 }

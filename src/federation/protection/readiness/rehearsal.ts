@@ -88,9 +88,9 @@ const keysIn = ({ items }: Inventory) =>
 export async function rehearse(context: Context): Promise<string[]> {
   const { environment, namespace, data } = context;
   const { client } = environment;
-  const { accepted, refused, inventory } = await storedArrivals(context);
+  const { accepted, refused, warnings, inventory } = await storedArrivals(context);
   const present = keysIn(inventory);
-  const problems = refused.map(refusalText);
+  const problems = [...refused.map(refusalText), ...warnings];
   const items: Item[] = [];
   const groups: PodGroup[] = [];
   for (const item of accepted) {
