@@ -20,7 +20,8 @@ import { removeHaproxy } from '../../src/node/ingress/haproxy-process.js';
 import { IngressProxy } from '../../src/node/ingress/ingress-proxy.js';
 import { keepSessionPriority } from '../../src/node/ingress/session-priority.js';
 import { MemoryClient } from '../../src/testing/memory-client.js';
-import { freePort, makeCertificate } from '../../test/integration/ingress/harness.js';
+import { makeCertificate } from '../../test/integration/ingress/harness.js';
+import { freePort } from '../../test/support/ports.js';
 import { median, round, type Bench, type Context, type Figure } from './bench.js';
 
 const INGRESS_COUNT = 1000;

@@ -5,16 +5,13 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
+import { MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
 import type { Json } from '../framework/http.js';
 import type { Cluster } from './cluster.js';
 import { openCluster } from './kubeconfig.js';
 
-/** The program; `SKEIN_CONFORMANCE_MAIN` names another, say that of a build. */
-const MAIN =
-  process.env['SKEIN_CONFORMANCE_MAIN'] ?? fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const READY_MS = 120_000;
 
 /** Starts them and waits until all are Ready. What they logged is kept in `SKEIN_CONFORMANCE_LOGS` if that is set. */

@@ -1,7 +1,5 @@
 /** A private containerd with its CRI plugin, configured as docs/runtimes.md says, and agents' runtimes for it. */
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -9,6 +7,7 @@ import { CriRuntime, type CriRuntimeOptions } from '../../../src/node/runtime/cr
 import type { PodNetwork } from '../../../src/node/runtime/runtime.js';
 import { startContainerd, type ContainerdHost } from '../../../src/testing/containerd-host.js';
 import { examineCri } from '../../../src/installation/cri.js';
+import { freePort } from '../../support/ports.js';
 
 /** Only names addresses. They are multicast ones, to which the kernel refuses TCP without sending anything. */
 export class ListedNetwork implements PodNetwork {
@@ -41,14 +40,6 @@ export interface CriHost extends ContainerdHost {
   make(change?: Partial<CriRuntimeOptions>): CriRuntime;
   /** Resolves when the plugin answers, which is after containerd does. */
   ready(): Promise<void>;
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 /** The handler `wrapped` is runc behind a script that appends its arguments to the file `calls`. */

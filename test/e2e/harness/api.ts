@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { Agent as HttpsAgent, request } from 'node:https';
 import { parse, parseAllDocuments } from 'yaml';
+import { eventually } from './wait.js';
 
 export interface Answer {
   readonly status: number;
@@ -174,6 +175,14 @@ export class Api {
 
   patch(path: string, change: unknown): Promise<Json> {
     return this.call('PATCH', path, change, { type: 'application/merge-patch+json' });
+  }
+}
+
+/** Controllers make the first namespaces and their accounts a moment after a new cluster answers. */
+export async function defaultsExist(api: Api, timeoutMs: number): Promise<void> {
+  for (const namespace of ['default', 'kube-system']) {
+    const path = `/api/v1/namespaces/${namespace}/serviceaccounts/default`;
+    await eventually(`the namespace ${namespace}`, timeoutMs, () => api.get(path));
   }
 }
 

@@ -7,7 +7,7 @@ import { mkdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Agent } from './agent.js';
-import { Api, type Json } from './api.js';
+import { Api, defaultsExist, type Json } from './api.js';
 import type { Result } from './command.js';
 import { copyImages } from './containerd.js';
 import { kubectl, type KubectlOptions } from './kubectl.js';
@@ -46,6 +46,7 @@ export class Cluster {
     const [first, ...others] = this.agents as [Agent, ...Agent[]];
     await first.start();
     await this.ready(first.host, timeoutMs);
+    await defaultsExist(await this.api(first.host), timeoutMs);
     const token = others.length > 0 ? await first.createToken() : '';
     await Promise.all(others.map((agent) => agent.start('--join', token)));
     await this.allReady(timeoutMs);

@@ -5,10 +5,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { open, readFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { networkInterfaces, setPriority } from 'node:os';
 import { join } from 'node:path';
-import { Api, type Json } from './api.js';
+import { freePorts } from '../../support/ports.js';
+import { Api, defaultsExist, type Json } from './api.js';
 import { must, run, type Result } from './command.js';
 import { commandLine } from './program.js';
 import { eventually } from './wait.js';
@@ -137,6 +137,7 @@ export async function startTogether(main: string, agents: readonly LocalAgent[])
   if (!first) throw new Error('a cluster needs a peer');
   await first.start(main);
   await first.ready(1);
+  await defaultsExist(await first.open(), READY_MS);
   if (others.length === 0) return;
   const token = await first.skein(main, 'token', 'create');
   await Promise.all(others.map((one) => one.start(main, '--join', token)));
@@ -150,17 +151,4 @@ export async function localAgents(count: number, folder: string, prefix = 'peer'
     const name = `${prefix}-${i + 1}`;
     return new LocalAgent(name, join(folder, name), ports.slice(3 * i, 3 * i + 3) as [number, number, number]);
   });
-}
-
-/** Ports that were free a moment ago. */
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports: number[] = [];
-  for (const server of servers) {
-    server.listen(0, ADDRESS);
-    await once(server, 'listening');
-    ports.push((server.address() as { port: number }).port);
-  }
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
 }

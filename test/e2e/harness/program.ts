@@ -8,7 +8,7 @@ const RELEASE = join(ROOT, 'dist/release');
 const RELEASED_MAIN = join(RELEASE, 'bundle/cli/main.js');
 const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
 
-/** The main module. `SKEIN_PROGRAM` names another. */
+/** The main module. `SKEIN_PROGRAM` names another, such as `src/cli/main.ts`. */
 export const MAIN = process.env['SKEIN_PROGRAM'] ?? RELEASED_MAIN;
 
 let upToDate = false;

@@ -3,27 +3,17 @@ import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { chmod, copyFile, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { REVISION_GAP } from '../../../src/store/backup/restored-store.js';
 import { run } from '../../e2e/harness/command.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
+import { freePort } from '../../support/ports.js';
 import { skein } from '../../unit/cli/terminal.js';
 import { defaultKubectl } from '../../e2e/harness/kubectl.js';
 
-const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
-const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const KUBECTL = defaultKubectl ?? 'kubectl';
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as { port: number };
-  server.close();
-  return port;
-}
 
 describe('a cluster of one machine', function () {
   this.timeout(180_000);
@@ -43,8 +33,17 @@ describe('a cluster of one machine', function () {
 
   async function start(): Promise<void> {
     const place = ['--name', 'one', '--data-dir', dataDir, '--address', '127.0.0.1', '--read-only-port', '0'];
-    const args = ['--import', SOURCES, MAIN, 'agent', ...place, ...ports, '--runtime', 'fake', '--proxy-mode', 'none'];
-    child = spawn(process.execPath, args, { stdio: 'ignore' });
+    const [program, ...args] = commandLine(
+      MAIN,
+      'agent',
+      ...place,
+      ...ports,
+      '--runtime',
+      'fake',
+      '--proxy-mode',
+      'none',
+    );
+    child = spawn(program, args, { stdio: 'ignore' });
     await eventually('the agent', 90_000, async () => {
       assert.equal(child?.exitCode, null, 'the agent ended');
       // A controller makes the namespace a moment after the API answers.
@@ -93,7 +92,8 @@ describe('a cluster of one machine', function () {
     assert.match(await asNobodySpecial(), /Forbidden/);
     await apply('kept', 'after');
     await apply('late', 'gone');
-    const running = await run(process.execPath, ['--import', 'tsx', MAIN, 'store', 'verify', '--data-dir', dataDir]);
+    const [program, ...args] = commandLine(MAIN, 'store', 'verify', '--data-dir', dataDir);
+    const running = await run(program, args);
     assert.match(running.stderr, /is in use by another process: stop its agent first/);
     await stop('SIGKILL');
 

@@ -20,10 +20,9 @@ import { connect } from '../../../src/cli/connection.js';
 import { ServedResources } from '../../../src/cli/resources.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { must } from '../../e2e/harness/command.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
 
-const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
-const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const FOLDERS = [
   fileURLToPath(new URL('../../fixtures/releases/', import.meta.url)),
   process.env['SKEIN_RELEASE_FIXTURES'],
@@ -84,7 +83,8 @@ function opensEveryObject(fixture: string): void {
   it('has every object whole', async () => {
     const dataDir = join(dir, 'd');
     const place = ['--data-dir', dataDir, '--address', ADDRESS, '--runtime', 'fake', '--proxy-mode', 'none'];
-    child = spawn(process.execPath, ['--import', SOURCES, MAIN, 'agent', ...place], { stdio: 'ignore' });
+    const [program, ...args] = commandLine(MAIN, 'agent', ...place);
+    child = spawn(program, args, { stdio: 'ignore' });
     const server = `https://${ADDRESS}:6443`;
     const silent = { write: () => true, once: () => undefined };
     const context = { stdin: process.stdin, stdout: silent, stderr: silent, env: {}, homeDir: dir, clock: systemClock };

@@ -11,6 +11,7 @@ import type { Cluster } from '../../conformance/clusters/cluster.js';
 import { Kubectl } from '../../conformance/framework/kubectl.js';
 import type { Json } from '../../conformance/framework/http.js';
 import { run } from '../../e2e/harness/command.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { loudlySkipped } from '../../e2e/harness/report.js';
 import { eventually } from '../../e2e/harness/wait.js';
 
@@ -62,8 +63,8 @@ describe('an agent', function () {
 
   it('takes them from skein as well', async () => {
     const kubeconfig = cluster.kubeconfigs[0] ?? '';
-    const args = ['--import', 'tsx', `${ROOT}src/cli/main.ts`, 'apply', '-f', EXAMPLES, '--kubeconfig', kubeconfig];
-    const { code, stdout, stderr } = await run(process.execPath, args);
+    const [program, ...args] = commandLine(MAIN, 'apply', '-f', EXAMPLES, '--kubeconfig', kubeconfig);
+    const { code, stdout, stderr } = await run(program, args);
     assert.equal(code, 0, stderr);
     const lines = stdout.trim().split('\n');
     assert.equal(lines.length, objects.length, stdout);

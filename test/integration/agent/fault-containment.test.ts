@@ -2,19 +2,17 @@
  * Real agents in which a component throws, loops or allocates on one marked object (fault-injector.mjs).
  *
  * `SKEIN_FAULT_MATRIX=1` runs every combination and also checks how long the API is away, which needs a quiet machine.
- * `SKEIN_FAULT_MAIN` names the program, for example `bundle/cli/main.js`.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
+import { MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
 
-const MAIN = process.env['SKEIN_FAULT_MAIN'] ?? fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const INJECTOR = new URL('./fault-injector.mjs', import.meta.url).href;
 const MATRIX = process.env['SKEIN_FAULT_MATRIX'] === '1';
 const ANNOTATION = 'test.skein.dev/fault';

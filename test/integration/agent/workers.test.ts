@@ -3,18 +3,17 @@ import assert from 'node:assert/strict';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { ApiError } from '../../../src/api/errors.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { HttpConnection } from '../../../src/client/http-connection.js';
 import { loadWorkerIdentity, type WorkerIdentity } from '../../../src/worker/identity.js';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
+import { MAIN } from '../../e2e/harness/program.js';
 import { dump } from '../../e2e/harness/report.js';
 import { eachGoesOn } from '../../e2e/harness/steps.js';
 import { eventually } from '../../e2e/harness/wait.js';
 
-const MAIN = process.env['SKEIN_PROGRAM'] ?? fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const PATIENCE_MS = 120_000;
 const DEFAULT = '/api/v1/namespaces/default';
 

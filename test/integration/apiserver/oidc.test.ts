@@ -19,6 +19,7 @@ import { Oidc } from '../../../src/security/authn/oidc/oidc.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { Browser, chromiumProgram } from '../../e2e/harness/browser.js';
 import { ROOT } from '../../e2e/harness/lab.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { IdentityProvider } from './identity-provider.js';
 
@@ -275,7 +276,8 @@ describe('OIDC sign-in', function () {
     };
 
     before(async () => {
-      const script = `#!/bin/sh\ncd '${ROOT}' && exec '${process.execPath}' --import tsx src/cli/main.ts "$@"\n`;
+      const program = commandLine(MAIN).map((word) => `'${word}'`);
+      const script = `#!/bin/sh\nexec ${program.join(' ')} "$@"\n`;
       await writeFile(join(home, 'skein'), script, { mode: 0o755 });
     });
 

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Secret } from '../../../src/api/types/core-v1.js';
-import { eventually, freePort } from '../ingress/harness.js';
+import { freePort } from '../../support/ports.js';
+import { eventually } from '../ingress/harness.js';
 
 export interface NameServerOptions {
   readonly zone: string;

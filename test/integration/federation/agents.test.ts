@@ -5,16 +5,14 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { LinkSummary } from '../../../src/api/links.js';
 import { systemClock as clock } from '../../../src/base/clock.js';
 import { HttpConnection } from '../../../src/client/http-connection.js';
 import { ADDRESS, localAgents, type LocalAgent } from '../../e2e/harness/local-agent.js';
-import { commandLine } from '../../e2e/harness/program.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
 import { skein } from '../../unit/cli/terminal.js';
 
-const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const WAIT_MS = 60_000;
 
 describe('linked agents', function () {
@@ -114,7 +112,11 @@ describe('linked agents', function () {
     await must(b, 'unprotect', 'shop');
     await must(b, 'get', 'configmap', 'prices', '-n', 'shop');
     assert.match((await attempt(a, 'get', 'configmap', 'prices', '-n', 'shop')).err, /not found/);
-    assert.doesNotMatch(await must(a, 'status'), /PROTECTED/);
+    await eventually(
+      'the status of the former standby',
+      WAIT_MS,
+      async () => !/PROTECTED/.test(await must(a, 'status')),
+    );
     await must(a, 'link', 'share', 'b', 'shop', '--withdraw');
     await must(b, 'link', 'share', 'a', 'shop', '--withdraw');
   });
@@ -128,7 +130,7 @@ describe('linked agents', function () {
       let log = '';
       child.stderr.on('data', (text) => (log += String(text)));
       try {
-        await eventually('the witness', WAIT_MS, () => Promise.resolve(log.includes('ready')));
+        await eventually('the witness', WAIT_MS, () => Promise.resolve(/\bready\b/.test(log)));
         await use();
       } finally {
         child.kill('SIGKILL');

@@ -7,20 +7,19 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
+import { freePort } from '../../support/ports.js';
 import { skein } from '../../unit/cli/terminal.js';
 import { mutated } from '../../unit/fuzz/fuzz.js';
 import { fuzz, FUZZ_TIMEOUT_MS, noise, sendAndClose } from './fuzzing.js';
 import { hasBody, http1Bytes, requests, upgrades, type FuzzedRequest } from './http-requests.js';
 
-const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
-const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const HOST = '127.0.0.1';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
@@ -56,14 +55,6 @@ const KUBELET_PATHS = [
 /** Upstream too answers 500 for a container or volume that does not exist, and for impersonation without a user. */
 const mayFail = ({ target, headers }: FuzzedRequest) =>
   /\/(exec|attach|volumes|volume-archives)\//.test(target) || headers.some(([name]) => name.startsWith('impersonate-'));
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, HOST);
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
-}
 
 /** The status code of the response, or 0 when the connection is closed without one. After a 101 the body is sent once more. */
 function exchange(socket: Socket, request: FuzzedRequest): Promise<number> {
@@ -138,17 +129,8 @@ describe('the ports of an agent, given fuzzed input', function () {
     for (const name of ['api', 'p2p', 'kubelet', 'read-only'] as const) {
       flags.push(`--${name}-port`, String((ports[name] = await freePort())));
     }
-    agent = spawn(process.execPath, [
-      '--import',
-      SOURCES,
-      MAIN,
-      'agent',
-      ...flags,
-      '--runtime',
-      'fake',
-      '--proxy-mode',
-      'none',
-    ]);
+    const [program, ...args] = commandLine(MAIN, 'agent', ...flags, '--runtime', 'fake', '--proxy-mode', 'none');
+    agent = spawn(program, args);
     for (const output of [agent.stdout, agent.stderr]) output?.on('data', (text: Buffer) => (log += text.toString()));
     const containers = [{ name: 'c', image: 'busybox', command: ['sleep', '100000'] }];
     const pod = {

@@ -24,6 +24,7 @@ import { createNode } from '../../../src/p2p/libp2p/node.js';
 import { HELLO_PROTOCOL } from '../../../src/p2p/libp2p/handshake.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { libp2pPeer, TEST_SECRET, until } from '../../contract/transport/libp2p-peers.js';
+import { freePort } from '../../support/ports.js';
 import { mutated } from '../../unit/fuzz/fuzz.js';
 import { fuzz, FUZZ_TIMEOUT_MS, noise, sendAndClose } from './fuzzing.js';
 
@@ -101,10 +102,7 @@ describe('listeners of a node, given fuzzed input', function () {
     cleanups.push(() => tcpEcho.close());
     await once(tcpEcho, 'listening');
     const echoes = { tcp: (tcpEcho.address() as AddressInfo).port, udp: await udpEcho() };
-    const probe = createServer().listen(0, HOST);
-    await once(probe, 'listening');
-    const { port } = probe.address() as AddressInfo;
-    await new Promise((resolve) => probe.close(resolve));
+    const port = await freePort();
     let invalidPort: number | undefined;
     const to = (echo: number) => ({
       clock: systemClock,
@@ -127,10 +125,7 @@ describe('listeners of a node, given fuzzed input', function () {
   });
 
   it('answer health checks of load balancers', async () => {
-    const probes = [createServer().listen(0, HOST), createServer().listen(0, HOST)];
-    await Promise.all(probes.map((probe) => once(probe, 'listening')));
-    const [own = 0, ofService = 0] = probes.map((probe) => (probe.address() as AddressInfo).port);
-    await Promise.all(probes.map((probe) => once(probe.close(), 'close')));
+    const [own, ofService] = [await freePort(), await freePort()];
     const servers = new HealthServers({ ...deps, isNodeEligible: () => true }, { port: own, host: HOST, timeoutMs: 1 });
     cleanups.push(() => servers.stop());
     assert.equal((await servers.serve([{ port: ofService, service: 'shop/web', localEndpoints: 1 }])).size, 0);

@@ -18,7 +18,8 @@ import { challengeProbe } from '../../../src/control/controllers/gateway/acme/ch
 import { acmeController } from '../../../src/control/controllers/gateway/acme/controller.js';
 import { acmeIssuer } from '../../../src/control/controllers/gateway/acme/issuer.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
-import { eventually, freePort, makeCertificate, ProxyBench } from './harness.js';
+import { freePort } from '../../support/ports.js';
+import { eventually, makeCertificate, ProxyBench } from './harness.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { providerSecret, startNameServer, type NameServer } from '../dns-providers/name-server.js';
 

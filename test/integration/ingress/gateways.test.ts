@@ -12,7 +12,8 @@ import {
 import { CONFIGMAPS, SERVICES } from '../../../src/api/resource.js';
 import type { ConfigMap } from '../../../src/api/types/core-v1.js';
 import type { Gateway, GatewayClass, HTTPRoute, HTTPRouteRule, Listener } from '../../../src/api/types/gateway-v1.js';
-import { eventually, freePort, ProxyBench, type Question } from './harness.js';
+import { freePort } from '../../support/ports.js';
+import { eventually, ProxyBench, type Question } from './harness.js';
 
 describe('Gateways by HAProxy', function () {
   this.timeout(60_000);

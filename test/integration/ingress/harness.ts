@@ -5,7 +5,7 @@ import { chmod, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer, request, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
-import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { type AddressInfo, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -26,6 +26,7 @@ import { hasIpv6, isFreePort } from '../../../src/node/ingress/free-port.js';
 import { removeHaproxy } from '../../../src/node/ingress/haproxy-process.js';
 import { IngressProxy, type IngressProxyOptions } from '../../../src/node/ingress/ingress-proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { freePort } from '../../support/ports.js';
 
 export interface Answer {
   readonly status: number;
@@ -278,14 +279,6 @@ export async function eventually(check: () => unknown): Promise<void> {
       await pause(50);
     }
   }
-}
-
-export async function freePort(): Promise<number> {
-  const server = createTcpServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }
 
 export async function makeCertificate(

@@ -7,7 +7,8 @@ import { ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, SECRETS } from '../../../src
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { HTTPIngressPath, Ingress, IngressClass, IngressSpec } from '../../../src/api/types/networking-v1.js';
-import { base64, eventually, freePort, ProxyBench } from './harness.js';
+import { freePort } from '../../support/ports.js';
+import { base64, eventually, ProxyBench } from './harness.js';
 import { conf } from '../../../src/node/ingress/emitter.js';
 
 describe('Ingresses by HAProxy', function () {

@@ -4,28 +4,21 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chown, copyFile, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../e2e/harness/wait.js';
+import { freePort } from '../../support/ports.js';
 import { skein } from '../../unit/cli/terminal.js';
 
-const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
-const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url));
 const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && existsSync('/dev/loop-control');
 
 async function portFlags(): Promise<string[]> {
-  const servers = ['api', 'p2p', 'kubelet'].map((name) => ({ name, server: createServer().listen(0, '127.0.0.1') }));
-  await Promise.all(servers.map(({ server }) => once(server, 'listening')));
-  const flags = servers.flatMap(({ name, server }) => [
-    `--${name}-port`,
-    String((server.address() as AddressInfo).port),
-  ]);
-  for (const { server } of servers) server.close();
+  const flags: string[] = [];
+  for (const name of ['api', 'p2p', 'kubelet']) flags.push(`--${name}-port`, String(await freePort()));
   return flags;
 }
 
@@ -70,8 +63,9 @@ async function portFlags(): Promise<string[]> {
     dir = await mkdtemp(join(tmpdir(), 'skein-volumes-'));
     const place = ['--name', 'one', '--data-dir', join(dir, 'data'), '--kubelet-dir', join(dir, 'kubelet')];
     const network = ['--address', '127.0.0.1', '--read-only-port', '0', '--proxy-mode', 'none', ...(await portFlags())];
-    const args = ['agent', ...place, ...network, '--runtime', 'fake', '--volume-gigabytes', '1'];
-    agent = spawn(process.execPath, ['--import', SOURCES, MAIN, ...args], { stdio: 'ignore' });
+    const flags = [...place, ...network, '--runtime', 'fake', '--volume-gigabytes', '1'];
+    const [program, ...args] = commandLine(MAIN, 'agent', ...flags);
+    agent = spawn(program, args, { stdio: 'ignore' });
     ended = once(agent, 'exit');
     for (const object of ['ns/default', 'node/one', 'sc/skein-local', 'volumesnapshotclass/skein'])
       await eventually(object, 90_000, async () => (await run('get', object)).code === 0);
