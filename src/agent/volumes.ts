@@ -1,4 +1,5 @@
 /** The volumes of this machine put together: where their data is, what makes them, and how the kubelet gets them. */
+import type { IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { launchedCommand } from '../host/launcher.js';
 import type { Service } from '../base/lifecycle.js';
@@ -18,6 +19,7 @@ import { DriverRegistry } from '../node/volumes/csi/driver-registry.js';
 import { publishDrivers, updatePeriodMsOf } from '../node/volumes/csi/node-object.js';
 import { hostPath } from '../node/volumes/host-path.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
+import type { NfsClient } from '../node/volumes/nfs/connections.js';
 import { objectSource } from '../node/volumes/object-source.js';
 import { MachinePool } from '../node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
@@ -79,7 +81,7 @@ export function createNodeVolumes(
   const volumes = new Informer<PersistentVolume>(deps, PERSISTENTVOLUMES);
   const contents = new Informer<VolumeSnapshotContent>(deps, VOLUMESNAPSHOTCONTENTS);
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
-  const known = { ...deps, command, pool, claims, volumes, events };
+  const known = { ...deps, command, pool, claims, volumes, contents, events };
   const paths = new CsiPaths(kubeletDir);
   const sharedWriters = async (name: string) => {
     const csi = volumes.get('', name)?.spec?.csi;
@@ -88,7 +90,7 @@ export function createNodeVolumes(
   };
   const replicated = new ReplicatedVolumes({ ...known, request: nodeRequest(deps), sharedWriters }, nodeName, dataDir);
   const nfs = lazyNfsSharing(
-    { ...known, request: nodeRequest(deps), replicated, leasesSynced: replicated.leasesSynced },
+    { ...known, request: nodeRequest(deps), replicated, leasesSynced: replicated.leasesSynced, clientOf },
     nodeName,
     dataDir,
   );
@@ -129,9 +131,13 @@ export function createNodeVolumes(
     },
     nodeName,
   );
-  const transfers = transferHandler(replicated, deps.log, (request) => {
-    const user = certificateUser(request);
-    return user !== undefined && workerOf(user) === undefined;
+  const transfers = transferHandler(replicated, deps.log, {
+    clock: deps.clock,
+    nameOf: (request) => {
+      const user = certificateUser(request);
+      // A caller with a token gets no more trust than a worker.
+      return user ? workerOf(user)?.name : 'a client without a certificate';
+    },
   });
   const archives = archivesHandler({
     ...known,
@@ -168,7 +174,7 @@ export function createNodeVolumes(
     }),
     services: [
       provisioner,
-      snapshotter({ ...known, contents, data: replicated }, nodeName),
+      snapshotter({ ...known, data: replicated }, nodeName),
       contents,
       usage,
       nfs,
@@ -181,6 +187,11 @@ export function createNodeVolumes(
     handler: (request, response) =>
       transfers(request, response) || archives(request, response) || nfs.handler(request, response),
   };
+}
+
+function clientOf(request: IncomingMessage): NfsClient {
+  const user = certificateUser(request);
+  return { user: user?.name ?? '', worker: user && workerOf(user) };
 }
 
 /** Requests to the kubelet of a node. */

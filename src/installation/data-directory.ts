@@ -4,9 +4,12 @@ import { join } from 'node:path';
 import { runOrThrow, type Command } from '../host/command.js';
 import { mountPoints } from '../node/volumes/mounts.js';
 import { restoreQuotas } from '../node/volumes/pool/btrfs-quotas.js';
+import { OUTGOING } from '../node/volumes/replicated/outgoing-clones.js';
 
 /** Where a data directory on btrfs has subvolumes that can only be read, which go by btrfs' own command alone. */
 const SUBVOLUMES = ['snapshots', 'copies', 'volumes'].map((name) => join('volumes/btrfs', name));
+/** Has a folder for each further one. */
+const CLONES = join('volumes/btrfs', OUTGOING);
 /** The inode of every subvolume's root. */
 const SUBVOLUME_INODE = 256;
 
@@ -17,7 +20,8 @@ export async function removeDataDirectory(command: Command, dataDir: string): Pr
   const mounts = await mountPoints();
   const within = mounts.find((point) => point.startsWith(`${path}/`));
   if (within !== undefined) throw new Error(`${dataDir} is not deleted: ${within} is still mounted`);
-  for (const folder of SUBVOLUMES) {
+  const outgoing = (await readdir(join(path, CLONES)).catch(() => [])).map((name) => join(CLONES, name));
+  for (const folder of [...SUBVOLUMES, ...outgoing]) {
     for (const name of await readdir(join(path, folder)).catch(() => [])) {
       const entry = join(path, folder, name);
       if ((await lstat(entry)).ino === SUBVOLUME_INODE)

@@ -14,6 +14,8 @@ export const WORKER_ID = `${PROTECTED_PREFIX}id`;
 export const INGRESS_LABEL = `${PROTECTED_PREFIX}ingress`;
 /** Label: the worker may keep copies of volumes whose pods run elsewhere. */
 export const COPIES_LABEL = `${PROTECTED_PREFIX}volume-copies`;
+/** Label: the worker may mount volumes over NFS, and so reach the whole file system that each of them is on. */
+export const NFS_LABEL = `${PROTECTED_PREFIX}nfs`;
 /** Annotation by the worker: its attributes for the pod network, as JSON. */
 export const MESH_ANNOTATION = 'skein.dev/worker-mesh';
 /** Annotation by the worker: the hash of the CA certificate that signed its own. */
@@ -39,6 +41,7 @@ const isAllowedBy = (label: string) => (node: Described) =>
 
 export const servesIngresses = isAllowedBy(INGRESS_LABEL);
 export const takesVolumeCopies = isAllowedBy(COPIES_LABEL);
+export const mountsNfs = isAllowedBy(NFS_LABEL);
 
 export function isInPodRange(node: Node | undefined, text: string): boolean {
   const address = parseAddress(text);

@@ -8,8 +8,8 @@ import { finished } from 'node:stream/promises';
 /** @param ended settles when the program has ended. */
 export async function feed(input: Readable, program: Writable, ended: Promise<unknown>): Promise<void> {
   program.on('error', () => undefined);
-  // What is left is read and forgotten, or the connection that it comes from would never be free.
-  program.once('close', () => input.resume());
   input.pipe(program);
+  // What is left is read and forgotten, or the connection that it comes from would never be free. After `pipe`, whose own listener pauses the input.
+  program.once('close', () => input.resume());
   await Promise.race([finished(input, { writable: false }), ended]);
 }

@@ -11,10 +11,12 @@ import type { KubeObject } from '../../api/object.js';
 import {
   ANNOTATION,
   BEHIND,
+  capacityOf,
   claimNamesOf,
   COPIES,
   DATA_FINALIZER,
   isReservedFor,
+  requestOf,
   SKEIN_DRIVER,
 } from '../../api/storage/claims.js';
 import { semanticEqual } from '../../api/strategy/equality.js';
@@ -141,10 +143,24 @@ const VOLUME_FIELDS = new Set([
 ]);
 const CSI_FIELDS = new Set(['driver', 'volumeHandle', 'volumeAttributes']);
 
+/** The capacity bounds the copies that other machines take from a worker. */
+function checkCapacity({ object, oldObject }: AdmissionAttributes, lookups: AdmissionLookups): string | undefined {
+  const volume = object as PersistentVolume;
+  const capacity = capacityOf(volume);
+  if (oldObject && capacity.compare(capacityOf(oldObject as PersistentVolume)) <= 0) return undefined;
+  const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
+  const claim = lookups.get('', 'persistentvolumeclaims', namespace, name) as PersistentVolumeClaim | undefined;
+  const isAsked = claim && isReservedFor(volume, claim) && capacity.compare(requestOf(claim)) <= 0;
+  return isAsked ? undefined : 'may not make a volume larger than its claim asks for';
+}
+
 const checkVolume: Check = (attributes, { name: node }, lookups) => {
   const { operation, object, oldObject } = attributes;
   if (operation === 'UPDATE')
-    return onlyChanges(attributes, { annotations: [COPIES, BEHIND], spec: ['capacity'], finalizers: true });
+    return (
+      onlyChanges(attributes, { annotations: [COPIES, BEHIND], spec: ['capacity'], finalizers: true }) ??
+      checkCapacity(attributes, lookups)
+    );
   if (operation === 'DELETE') {
     const { spec, status } = oldObject as PersistentVolume;
     const isDue = spec?.persistentVolumeReclaimPolicy === 'Delete' && status?.phase === 'Released';
@@ -171,7 +187,10 @@ const checkVolume: Check = (attributes, { name: node }, lookups) => {
     metadata.finalizers?.includes(DATA_FINALIZER) === true;
   if (!isAsked || !isOwn) return 'may only create the volume of a claim that was assigned to it';
   const blank = { metadata: { finalizers: metadata.finalizers }, spec } as KubeObject;
-  return onlyChanges({ ...attributes, oldObject: blank }, { annotations: [ANNOTATION.provisionedBy, COPIES] });
+  return (
+    onlyChanges({ ...attributes, oldObject: blank }, { annotations: [ANNOTATION.provisionedBy, COPIES] }) ??
+    checkCapacity(attributes, lookups)
+  );
 };
 
 /** It hands a claim back when it has no room. */

@@ -19,7 +19,9 @@ import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archiv
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { VolumeGuard } from '../../../src/node/volumes/replicated/guard.js';
 import { mountWriters, poolWriters } from '../../../src/node/volumes/replicated/writers.js';
+import { STALL_MS } from '../../../src/node/volumes/replicated/pace.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
+import { ManualClock } from '../../../src/testing/manual-clock.js';
 
 const MIB = 2 ** 20;
 const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && existsSync('/dev/loop-control');
@@ -133,6 +135,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     join((await pool.find(volume)) ?? assert.fail(`there is no volume ${volume}`), 'rows');
   const ROWS = Buffer.alloc(MIB, 'row ');
   const FIRST = { term: 1, count: 1 };
+  const WORKER = { clock: systemClock, bytes: 20 * MIB };
 
   it('are there after a power failure as soon as they are made', async () => {
     const one = await machine();
@@ -161,15 +164,15 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const [here, there] = [await snapshotsOf(one.pool), await snapshotsOf(two.pool)];
     const second = { term: 1, count: 2 };
     await here.take('data', FIRST);
-    await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal), undefined, false);
+    await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal), undefined, WORKER);
     // A volume that was made from the copy does not make the copy foreign.
     await (await two.pool.btrfs()).pool.restore('restored', 20 * MIB, await there.pathOf('data', FIRST));
     execFileSync('cp', ['--reflink=always', rows, `${rows}.clone`]);
     await here.take('data', second);
-    await there.receive('data', second, await here.send('data', second, FIRST, signal), undefined, false);
+    await there.receive('data', second, await here.send('data', second, FIRST, signal), undefined, WORKER);
     assert.ok(ROWS.equals(await readFile(join(await there.pathOf('data', second), 'rows.clone'))));
     const renamed = await here.send('data', FIRST, undefined, signal);
-    await assert.rejects(there.receive('other', FIRST, renamed, undefined, false));
+    await assert.rejects(there.receive('other', FIRST, renamed, undefined, WORKER));
     renamed.destroy();
     assert.deepEqual(await there.list('other'), []);
   });
@@ -184,8 +187,57 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await here.take('data', FIRST, 'other');
     const paths = [await here.pathOf('data', FIRST), await here.pathOf('other', FIRST)];
     const stream = Readable.from([execFileSync('btrfs', ['send', '-q', '-p', ...paths])]);
-    await assert.rejects(there.receive('other', FIRST, stream, undefined, false), /refers to another volume/);
+    await assert.rejects(there.receive('other', FIRST, stream, undefined, WORKER), /refers to another volume/);
     assert.deepEqual(await there.list('other'), []);
+  });
+
+  it('take no copy from a worker that outgrows its volume, also not step by step, while one of a peer may', async () => {
+    const [one, two] = [await machine(), await machine()];
+    await one.pool.create('data', 60 * MIB);
+    const rows = await rowsOf(one.pool, 'data');
+    const [here, there] = [await snapshotsOf(one.pool), await snapshotsOf(two.pool)];
+    const second = { term: 1, count: 2 };
+    for (const number of [FIRST, second]) {
+      await writeFile(`${rows}.${number.count}`, Buffer.alloc(20 * MIB, 1));
+      await here.take('data', number);
+    }
+    const small = { ...WORKER, bytes: MIB };
+    const difference = () => here.send('data', second, FIRST, signal);
+    await there.receive('data', FIRST, await here.send('data', FIRST, undefined, signal), undefined, small);
+    const tooMuch = await difference();
+    const sent = once(tooMuch, 'close');
+    await assert.rejects(there.receive('data', second, tooMuch, undefined, small), /quota exceeded/);
+    await sent;
+    assert.deepEqual(await readdir(join(two.pool.mount, 'copies')), ['data@1.1.done']);
+    await there.receive('data', second, await difference());
+    assert.equal((await there.list('data')).length, 2);
+  });
+
+  it("end a worker's copy that stalls, or that its next one replaces", async () => {
+    const source = await withRows(ROWS);
+    const stream = Buffer.concat(await (await source.send('data', FIRST, undefined, signal)).toArray());
+    const { pool } = await machine();
+    const there = await snapshotsOf(pool);
+    const manual = new ManualClock();
+    const worker = {
+      ...WORKER,
+      clock: { sleep: systemClock.sleep.bind(systemClock), timer: manual.timer.bind(manual) },
+    };
+    const halfSent = async () => {
+      const content = new PassThrough();
+      content.write(stream.subarray(0, MIB / 2));
+      const failure = there.receive('data', FIRST, content, undefined, worker).catch((error: unknown) => error);
+      while (!existsSync(join(pool.mount, 'copies/data@1.1/rows'))) await systemClock.sleep(5);
+      return { failure };
+    };
+    const stalled = await halfSent();
+    await manual.advance(STALL_MS);
+    assert.match(String(await stalled.failure), /the transfer has stalled/);
+    assert.deepEqual(await readdir(join(pool.mount, 'copies')), []);
+    const replaced = await halfSent();
+    await there.receive('data', FIRST, Readable.from([stream]), undefined, worker);
+    assert.match(String(await replaced.failure), /another copy of data is arriving/);
+    assert.ok(ROWS.equals(await readFile(join(await there.pathOf('data', FIRST), 'rows'))));
   });
 
   it('have copies that are whole after a power failure as soon as they are received', async () => {
@@ -264,6 +316,15 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await inner.create('data', 20 * MIB);
     await writeFile(await rowsOf(inner, 'data'), ROWS);
     await (await snapshotsOf(inner)).take('data', FIRST);
+    const left = join(inner.mount, 'outgoing/1');
+    await mkdir(left);
+    execFileSync('btrfs', [
+      'subvolume',
+      'snapshot',
+      '-r',
+      join(inner.mount, 'volumes/data'),
+      join(left, 'clone-a@1.1'),
+    ]);
     await assert.rejects(removeDataDirectory(systemCommand, directory), /is still mounted/);
     assert.ok(existsSync(await rowsOf(inner, 'data')));
     await removeDataDirectory(systemCommand, root);

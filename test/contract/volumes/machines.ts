@@ -156,6 +156,7 @@ async function createAgent(site: Site, node: string, root: string) {
     {
       ...deps,
       claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
+      contents: h.informers.of(VOLUMESNAPSHOTCONTENTS),
       request: site.request,
       sharedWriters: () => Promise.resolve(undefined),
     },

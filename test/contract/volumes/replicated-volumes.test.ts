@@ -84,6 +84,23 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await a.read('twin'), 'new');
   });
 
+  it('gives a clone of itself, whatever snapshot of that name another volume has there', async () => {
+    await a.write('earlier');
+    await start('a');
+    await a.volumes.take('data', 'clone-twin');
+    await a.write('now');
+    await b.volumes.fill('twin', 10 * MIB, { volume: 'data', homes: ['a'] });
+    assert.equal(await b.read('twin'), 'now');
+    await site.until('its snapshot is deleted', async () => (await readdir(join(a.mount, 'outgoing'))).length === 0);
+    assert.equal(await readFile(join(a.mount, 'snapshots/clone-twin@1.1/rows'), 'utf8'), 'earlier');
+  });
+
+  it("is not joined by a worker's copy of a volume whose size is not known", async () => {
+    await start('a');
+    const sent = b.volumes.receive('unknown', { term: 1, count: 1 }, Readable.from([]), false);
+    await assert.rejects(sent, /takes no copies of unknown/);
+  });
+
   for (const [whose, last] of [
     ['another machine', 'gone'],
     ['the same machine', 'a'],

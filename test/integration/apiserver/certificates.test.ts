@@ -149,9 +149,9 @@ describe('certificate signing requests', function () {
     assert.equal(status?.conditions?.[0]?.reason, 'AutoApproved');
   });
 
-  it('approves no second kubelet under the name of a node that is ready', async () => {
+  it('approves no second kubelet under the name of a node, also one that is down', async () => {
     nodeClients = ['system:skein'];
-    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+    const status = { conditions: [{ type: 'Ready', status: 'Unknown' }] };
     await cluster.client.create(NODES, { metadata: { name: 'taken' }, status } as Node);
     while (!nodes.get('', 'taken')) await systemClock.sleep(10);
     await create('second', {
@@ -159,7 +159,7 @@ describe('certificate signing requests', function () {
       signerName: 'kubernetes.io/kube-apiserver-client-kubelet',
       usages: ['digital signature', 'client auth'],
     });
-    const isRefusal = ({ message = '' }: Event) => message.includes('the node taken is ready');
+    const isRefusal = ({ message = '' }: Event) => message.includes('the node taken exists');
     while (!(await cluster.client.list<Event>(EVENTS, {})).items.some(isRefusal)) await systemClock.sleep(10);
     const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', 'second');
     assert.deepEqual(request.status?.conditions ?? [], []);

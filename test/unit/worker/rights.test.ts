@@ -13,7 +13,15 @@ import {
 import { ANNOTATION, COPIES, DATA_FINALIZER, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
-import { INGRESS_LABEL, isWorkerNode, WORKER_ID, workerIdOf, workerUser } from '../../../src/api/workers/nodes.js';
+import {
+  COPIES_LABEL,
+  INGRESS_LABEL,
+  isWorkerNode,
+  NFS_LABEL,
+  WORKER_ID,
+  workerIdOf,
+  workerUser,
+} from '../../../src/api/workers/nodes.js';
 import type { WorkerName } from '../../../src/api/workers/nodes.js';
 import { transferOf } from '../../../src/security/authz/worker/kubelet-paths.js';
 import { newWorkerKey, publicKeyOf } from '../../../src/worker/identity.js';
@@ -231,16 +239,52 @@ describe('a worker', () => {
       await assert.rejects(own.delete(PERSISTENTVOLUMES, '', name), isForbidden);
     });
 
-    it('mounts it over NFS only while one of its pods uses it', async () => {
+    it('makes it no larger than the claim asks', async () => {
+      const own = cluster.as(cluster.w1);
+      const capacity = { storage: '2Mi' };
+      await assert.rejects(
+        own.create(PERSISTENTVOLUMES, { ...volume, spec: { ...volume.spec, capacity } }),
+        isForbidden,
+      );
+      await own.create(PERSISTENTVOLUMES, volume);
+      const grow = (storage: string) =>
+        own.patch(PERSISTENTVOLUMES, '', name, 'merge', { spec: { capacity: { storage } } });
+      await assert.rejects(grow('2Mi'), /larger than its claim asks/);
+      const { client } = cluster;
+      await client.patch(STORAGECLASSES, '', 'own', 'merge', { allowVolumeExpansion: true });
+      const patchClaim = (change: object, options = {}) =>
+        client.patch(PERSISTENTVOLUMECLAIMS, 'default', 'data', 'merge', change, options);
+      await patchClaim({ spec: { volumeName: name } });
+      await patchClaim({ status: { phase: 'Bound' } }, { subresource: 'status' });
+      await patchClaim({ spec: { resources: { requests: capacity } } });
+      await assert.rejects(grow('3Mi'), isForbidden);
+      await grow('2Mi');
+    });
+
+    it('shows it to another worker only if that keeps copies', async () => {
+      await cluster.as(cluster.w1).create(PERSISTENTVOLUMES, volume);
+      assert.ok(!may(cluster.w2, 'get', `persistentvolumes ${name}`));
+      await cluster.client.patch(NODES, '', 'w2', 'merge', { metadata: { labels: { [COPIES_LABEL]: 'true' } } });
+      assert.ok(
+        may(cluster.w2, 'get', `persistentvolumes ${name}`) && !may(cluster.w2, 'get', 'persistentvolumes other'),
+      );
+    });
+
+    it('mounts it over NFS only with the label, and while one of its pods uses it', async () => {
       const { w1, w2 } = cluster;
       await cluster.as(w1).create(PERSISTENTVOLUMES, volume);
       const { namespace = '', name: claimName = '' } = volume.spec?.claimRef ?? {};
       await cluster.client.patch(PERSISTENTVOLUMECLAIMS, namespace, claimName, 'merge', { spec: { volumeName: name } });
       const rights = () => ['', '/connection'].map((rest) => mayTransfer(w2, 'POST', `/skein/v1/nfs/${name}${rest}`));
+      const label = (value: string | null) =>
+        cluster.client.patch(NODES, '', 'w2', 'merge', { metadata: { labels: { [NFS_LABEL]: value } } });
+      await label('true');
       assert.deepEqual(rights(), [false, false]);
       await cluster.runPod('reader', 'w2', mounting({ persistentVolumeClaim: { claimName } }));
       assert.deepEqual(rights(), [true, true]);
       assert.ok(!mayTransfer(w2, 'POST', '/skein/v1/nfs/pvc-of-another'));
+      await label(null);
+      assert.deepEqual(rights(), [false, false]);
     });
 
     it('takes its lease and sends its copies, which another worker cannot', async () => {

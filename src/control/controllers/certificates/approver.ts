@@ -4,7 +4,6 @@
  */
 import { CertificateRequestError, parseRequest, type ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, signerProblem } from '../../../api/certificates/signers.js';
-import { isReady } from '../../../api/readiness.js';
 import { NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -70,8 +69,9 @@ export function certificateApproverController(deps: SharedDeps, options: Certifi
     const present = nodes.get('', node);
     if (isPeerNode(present)) return { problem: `the node ${node} is a peer, which has its own certificate` };
     if (isWorkerNode(present)) return { problem: `the node ${node} is a worker, which has its own certificate` };
-    // The certificate would open the Secrets of that node's pods.
-    if (!self && present && isReady(present)) return { problem: `the node ${node} is ready, so its name is in use` };
+    // The certificate would open the Secrets of that node's pods, also while it is down.
+    if (!self && present)
+      return { problem: `the node ${node} exists: delete it, or approve this request if it is from that machine` };
     return { approval: `Auto approving ${self ? 'self ' : ''}kubelet client certificate after SubjectAccessReview.` };
   }
 

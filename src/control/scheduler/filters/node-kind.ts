@@ -1,10 +1,11 @@
-/** Keeps pods off nodes that lack what they need: their operating system, or the parts of an agent that an upstream kubelet does not have. */
+/** Keeps pods off nodes that lack what they need: their operating system, the parts of an agent that an upstream kubelet does not have, or a worker's right to NFS. */
 import { isUpstreamKubelet, OS_LABEL, suitsOperatingSystem } from '../../../api/node-kinds.js';
 import { policySelecting } from '../../../api/policy-selection.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
-import { claimNamesOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { claimNamesOf, isSharedOverNfs, SKEIN_DRIVER, willBeSharedOverNfs } from '../../../api/storage/claims.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../../api/types/networking-v1.js';
+import { mountsNfs, NFS_LABEL } from '../../../api/workers/nodes.js';
 import type { Lister } from '../../../client/informer.js';
 import type { VolumeLister } from '../volumes/volume-view.js';
 import { OK, refuse, type Filter, type Verdict } from './filter.js';
@@ -12,6 +13,7 @@ import { OK, refuse, type Filter, type Verdict } from './filter.js';
 const WRONG_SYSTEM = refuse("node(s) didn't match Pod's operating system", false);
 const NO_VOLUMES = refuse("node(s) run an upstream kubelet, which cannot mount skein's volumes", false);
 const NO_POLICIES = refuse('node(s) run an upstream kubelet, which does not enforce NetworkPolicies', false);
+const NO_NFS = refuse(`node(s) are workers without the label ${NFS_LABEL}=true`, false);
 
 const UNUSUAL = 'unusual';
 /** An index of the Node informer, by which clusters of Linux agents skip this filter. */
@@ -35,6 +37,16 @@ function usesOwnVolumes(pod: Pod, { claims, volumes, classes }: NodeKindDeps['vo
   });
 }
 
+function usesNfs(pod: Pod, { claims, volumes, classes }: NodeKindDeps['volumes']): boolean {
+  return claimNamesOf(pod).some((name) => {
+    const claim = claims.get(pod.metadata.namespace ?? '', name);
+    if (!claim) return false;
+    if (!claim.spec?.volumeName) return willBeSharedOverNfs(claim, classes.get('', storageClassOf(claim)));
+    const volume = volumes.get('', claim.spec.volumeName);
+    return volume !== undefined && isSharedOverNfs(volume);
+  });
+}
+
 export function nodeKind({ nodes, policies, volumes }: NodeKindDeps): Filter {
   const onUpstreamKubelet = (pod: Pod): Verdict => {
     if (usesOwnVolumes(pod, volumes)) return NO_VOLUMES;
@@ -44,11 +56,14 @@ export function nodeKind({ nodes, policies, volumes }: NodeKindDeps): Filter {
     name: 'NodeKind',
     helpedBy: ['node-changed'],
     prepare({ pod }) {
-      if ((pod.spec?.os?.name ?? 'linux') === 'linux' && nodes.byIndex(UNUSUAL, UNUSUAL).length === 0) return undefined;
+      const needsNfs = usesNfs(pod, volumes);
+      const isUsual = (pod.spec?.os?.name ?? 'linux') === 'linux' && nodes.byIndex(UNUSUAL, UNUSUAL).length === 0;
+      if (isUsual && !needsNfs) return undefined;
       const upstream = onUpstreamKubelet(pod);
       return {
         check({ labels }) {
           if (!suitsOperatingSystem(pod.spec, labels)) return WRONG_SYSTEM;
+          if (needsNfs && !mountsNfs({ metadata: { labels } })) return NO_NFS;
           return isUpstreamKubelet(labels) ? upstream : OK;
         },
       };

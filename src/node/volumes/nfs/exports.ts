@@ -1,7 +1,6 @@
 /** The volumes that this node serves over NFS: each from the first request for it until no client has been connected for a while. */
 import { mkdir, rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../../../base/clock.js';
@@ -10,12 +9,16 @@ import type { Command } from '../../../host/command.js';
 import { KeyedMutex } from '../keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import { exportedVolumes, exportsDirectory } from '../replicated/volume-users.js';
+import { NfsConnections, type NfsClient } from './connections.js';
 import { Ganesha } from './ganesha.js';
 import { CONNECTION, NFS_PATH, TERM_HEADER } from './protocol.js';
 
 export interface NfsExportsDeps {
   readonly clock: Clock;
   readonly command: Command;
+  readonly clientOf: (request: IncomingMessage) => NfsClient;
+  /** Whether a client may keep its connections, which are authorized only when they are made. */
+  readonly isWelcome: (client: NfsClient) => boolean;
   /** Why this node does not serve the volume; undefined if it may. */
   readonly refusal: (volume: string) => Promise<string | undefined>;
   /** Resolves when this node has the volume's files and may write to them. */
@@ -24,12 +27,14 @@ export interface NfsExportsDeps {
 
 interface Served {
   readonly server: Ganesha;
-  readonly connections: Set<Socket>;
+  readonly connections: NfsConnections;
   usedMs: number;
 }
 
 /** Longer than a client's agent takes to restart. */
 const IDLE_MS = 120_000;
+/** By TCP keepalive, the connections of a machine that has lost power end. */
+const KEEPALIVE_MS = 60_000;
 
 export class NfsExports {
   private readonly served = new Map<string, Served>();
@@ -47,14 +52,19 @@ export class NfsExports {
       const { served, term } = await this.turns.take(volume, () => this.serve(volume));
       const headers = { [TERM_HEADER]: String(term) };
       if (rest === undefined) return void response.writeHead(200, headers).end();
-      const socket = await served.server.connect();
-      served.connections.add(socket);
-      response.writeHead(200, headers).flushHeaders();
-      // Either side may end a connection at any time, and the client then makes another.
-      await Promise.race([pipeline(request, socket), pipeline(socket, response)]).catch(() => undefined);
-      served.connections.delete(socket);
-      socket.destroy();
-      response.destroy();
+      const connection = { client: this.deps.clientOf(request), close: () => void response.destroy() };
+      served.connections.add(connection);
+      try {
+        const socket = await served.server.connect();
+        request.socket.setKeepAlive(true, KEEPALIVE_MS);
+        response.writeHead(200, headers).flushHeaders();
+        // Either side may end a connection at any time, and the client then makes another.
+        await Promise.race([pipeline(request, socket), pipeline(socket, response)]).catch(() => undefined);
+        socket.destroy();
+        response.destroy();
+      } finally {
+        served.connections.delete(connection);
+      }
     } catch (error) {
       response.writeHead(409, { connection: 'close' }).end(errorText(error));
     }
@@ -65,6 +75,7 @@ export class NfsExports {
     const nowMs = this.deps.clock.monotonicMs();
     for (const volume of await exportedVolumes(this.dataDir)) {
       const served = this.servedOf(volume);
+      served.connections.closeWhere(({ client }) => !this.deps.isWelcome(client));
       if (served.connections.size > 0) served.usedMs = nowMs;
       if (nowMs - served.usedMs >= IDLE_MS || (await this.deps.refusal(volume)) !== undefined)
         await this.remove(volume);
@@ -94,7 +105,7 @@ export class NfsExports {
   private servedOf(volume: string): Served {
     const served = this.served.get(volume) ?? {
       server: new Ganesha(this.deps, volume, this.directoryOf(volume)),
-      connections: new Set(),
+      connections: new NfsConnections(),
       usedMs: this.deps.clock.monotonicMs(),
     };
     this.served.set(volume, served);

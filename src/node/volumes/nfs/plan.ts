@@ -4,6 +4,7 @@ import { isReady } from '../../../api/readiness.js';
 import { annotationOf, COPIES, nodesOfVolume, usableCopies } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import { mountsNfs, workerIdOf, type WorkerName } from '../../../api/workers/nodes.js';
 import { lastHolderOf } from '../replicated/lease-plan.js';
 
 /** Only root can listen on these ports, and the kernel's NFS client takes its own from 665 up. */
@@ -16,6 +17,10 @@ export function loopbackAddressOf(volume: string): string {
   const hash = createHash('sha256').update(volume).digest();
   return `127.${hash.readUInt8(0) | 0x80}.${hash.readUInt8(1)}.${(hash.readUInt8(2) % 254) + 1}`;
 }
+
+/** Whether the worker of a certificate is still registered, and trusted with NFS. */
+export const mayMount = ({ id }: WorkerName, node: Node | undefined): boolean =>
+  workerIdOf(node) === id && mountsNfs(node);
 
 export interface Placement {
   readonly volume: PersistentVolume;

@@ -4,6 +4,7 @@
  */
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { NFS_LABEL } from '../../../api/workers/nodes.js';
 import { errorText } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
 import { KeyedMutex } from '../keyed-mutex.js';
@@ -18,6 +19,8 @@ import { NfsTunnel, type NfsTunnelDeps } from './tunnel.js';
 
 export interface SharedMountsDeps extends NfsTunnelDeps {
   readonly command: Command;
+  /** Whether the servers let this node in. */
+  readonly isAllowed: () => boolean;
   /** Resolves with the volume's term once this node has it. */
   readonly takeOver: (volume: string) => Promise<number>;
   /** Kills the containers whose mounts match, as users of this volume. */
@@ -52,6 +55,8 @@ export class SharedMounts {
         return undefined;
       }
       if (server === undefined) throw new VolumeError('no node that has the volume is ready');
+      if (!this.deps.isAllowed())
+        throw new VolumeError(`a worker mounts volumes over NFS only with the label ${NFS_LABEL}=true`);
       await forgetUse(directory);
       const tunnel = await this.tunnelOf(volume);
       await writeFile(join(directory, TERM_FILE), String(await tunnel.prepare(server)));

@@ -4,17 +4,18 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
 import { annotationOf, COPIES, isSharedOverNfs, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import { mountsNfs } from '../../../api/workers/nodes.js';
 import type { Lister } from '../../../client/informer.js';
 import type { VolumePool } from '../pool/volume-pool.js';
 import type { ReplicatedVolumes } from '../replicated/replicated-volumes.js';
 import type { NodeRequest } from '../replicated/transfer.js';
 import { volumeUsers } from '../replicated/volume-users.js';
 import { VolumeError } from '../volume-error.js';
-import { NfsExports } from './exports.js';
-import { serverOf, shouldHandOver } from './plan.js';
+import { NfsExports, type NfsExportsDeps } from './exports.js';
+import { mayMount, serverOf, shouldHandOver } from './plan.js';
 import { SharedMounts } from './shared-mounts.js';
 
-export interface NfsSharingDeps {
+export interface NfsSharingDeps extends Pick<NfsExportsDeps, 'clientOf'> {
   readonly clock: Clock;
   readonly log: Logger;
   readonly command: Command;
@@ -38,12 +39,18 @@ export class NfsSharing {
     private readonly dataDir: string,
   ) {
     this.exports = new NfsExports(
-      { ...deps, refusal: (volume) => this.refusal(volume), open: (volume) => this.open(volume) },
+      {
+        ...deps,
+        isWelcome: ({ worker }) => !worker || mayMount(worker, this.nodeNamed(worker.name)),
+        refusal: (volume) => this.refusal(volume),
+        open: (volume) => this.open(volume),
+      },
       dataDir,
     );
     this.mounts = new SharedMounts(
       {
         ...deps,
+        isAllowed: () => mountsNfs(this.nodeNamed(self)),
         serverOf: (volume) => this.serverOf(volume),
         takeOver: async (volume) => (await this.open(volume)).term,
         kill: (volume, mounts) => deps.replicated.killUsers(volume, mounts),

@@ -6,6 +6,7 @@ import type { Node } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import type { CopyTracker } from './copy-tracker.js';
 import { isNotReadyFor } from './copy-plan.js';
+import { TRANSFER_MS } from './pace.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { Snapshots } from './snapshots.js';
 import { isNoRoom, listAt, sendTo, type NodeRequest } from './transfer.js';
@@ -42,8 +43,6 @@ interface Sending {
 
 /** Nothing is sent any more to a machine that is not ready for so long: a connection that was cut may take minutes to end. */
 const GIVE_UP_MS = 15_000;
-/** A full copy of a large volume takes its time. */
-const SEND_TIMEOUT_MS = 6 * 3_600_000;
 /** Once one machine has a snapshot, the others are waited for so long; then theirs go on beside the next ones. */
 const OTHERS_MS = 2_000;
 /** A machine without room is left alone for so long. */
@@ -115,7 +114,7 @@ export class CopySender {
   private async sendOne(sending: Sending, isNew: boolean, isCopy: boolean): Promise<number> {
     const { request, log, leases } = this.deps;
     const { volume, number, target, abort } = sending;
-    const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(SEND_TIMEOUT_MS)]);
+    const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(TRANSFER_MS)]);
     const snapshots = await this.deps.snapshots();
     const there = await listAt(request, target, volume, signal);
     const newest = newestOf(there);

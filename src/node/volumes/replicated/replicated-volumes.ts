@@ -25,6 +25,7 @@ import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js'
 import { Snapshots } from './snapshots.js';
 import { fetchFrom, ONLY, Refused, sendTo, type NodeRequest, type Receiver } from './transfer.js';
 import { volumesInUse } from './volume-users.js';
+import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
 import { WriteLeases } from './write-leases.js';
 import { poolWriters } from './writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
@@ -39,6 +40,7 @@ export interface ReplicatedVolumesDeps {
   readonly nodes: Lister<Node>;
   readonly volumes: Informer<PersistentVolume>;
   readonly claims: Lister<PersistentVolumeClaim>;
+  readonly contents: CopySizeDeps['contents'];
   readonly request: NodeRequest;
   readonly events: EventRecorder;
   /** What processes that have a CSI driver's volume are known by; undefined when it is none, or not here. */
@@ -163,7 +165,7 @@ export class ReplicatedVolumes implements Receiver {
     return (await this.deps.pool.hasBtrfs()) ? (await this.snapshots()).list(volume) : [];
   }
 
-  async receive(...[volume, number, content, isTrusted]: Parameters<Receiver['receive']>): Promise<void> {
+  async receive(...[volume, number, content, isTrusted = true]: Parameters<Receiver['receive']>): Promise<void> {
     // Until then no volume seems to be this machine's.
     await this.informer.synced;
     const lease = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
@@ -172,6 +174,7 @@ export class ReplicatedVolumes implements Receiver {
     const before = newest && newest.term > number.term;
     // What was made here under a later holder would be overwritten by an earlier one.
     if (before && lease?.spec?.leaseTransitions !== number.term) throw new Refused('there is a later snapshot here');
+    const fromWorker = isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) };
     const snapshots = await this.snapshots();
     // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
     const isVolume = lease !== undefined;
@@ -181,7 +184,7 @@ export class ReplicatedVolumes implements Receiver {
       const present = this.deps.volumes.get('', volume);
       return present ? present.metadata.deletionTimestamp === undefined : !isVolume;
     };
-    await snapshots.receive(volume, number, content, isWanted, isTrusted);
+    await snapshots.receive(volume, number, content, isWanted, fromWorker);
     // It was this machine's once, and others have written since.
     await this.leases.unlessMine(volume, () => this.discard(volume));
     await snapshots.prune(volume);
@@ -194,15 +197,10 @@ export class ReplicatedVolumes implements Receiver {
   async clone(volume: string, as: string): Promise<Readable> {
     if (!(await this.has(volume))) throw new Refused(`node ${this.node} does not have the volume ${volume}`);
     if (!as.startsWith(CLONE)) throw new Refused(`not a name of a clone: ${as}`);
-    const snapshots = await this.snapshots();
-    await this.take(volume, as);
-    const content = await snapshots.send(as, ONLY, undefined, NEVER);
-    content.once('close', () => {
-      snapshots.forget(as).catch((error: unknown) => {
-        this.deps.log.warn('failed to delete the temporary snapshot of a clone', { name: as, error: errorText(error) });
-      });
+    await this.checkSubvolume(volume);
+    return (await this.snapshots()).clones.send(volume, as, ONLY, (error) => {
+      this.deps.log.warn('failed to delete the temporary snapshot of a clone', { name: as, error: errorText(error) });
     });
-    return content;
   }
 
   // ---- Snapshots that users take
@@ -250,10 +248,14 @@ export class ReplicatedVolumes implements Receiver {
   }
 
   async take(volume: string, snapshot: string): Promise<void> {
+    await this.checkSubvolume(volume);
+    await (await this.snapshots()).take(volume, ONLY, snapshot);
+  }
+
+  private async checkSubvolume(volume: string): Promise<void> {
     const path = await this.deps.pool.find(volume);
     if (path?.startsWith(this.deps.pool.mount) === false)
       throw new PoolError('ERR_POOL', `volume ${volume} is a plain directory: there are no snapshots of it`);
-    await (await this.snapshots()).take(volume, ONLY, snapshot);
   }
 
   async hasSnapshot(snapshot: string): Promise<boolean> {
@@ -294,13 +296,14 @@ export class ReplicatedVolumes implements Receiver {
     const isHere = (await snapshots.list(name)).length > 0;
     if (!isHere && source.volume !== undefined && (await this.has(source.volume))) {
       await this.take(source.volume, name);
-    } else if (!isHere) await this.bring(name, source);
+    } else if (!isHere) await this.bring(name, bytes, source);
     await pool.restore(volume, bytes, await snapshots.pathOf(name, ONLY));
     if (!isHere || source.volume !== undefined) await snapshots.forget(name);
   }
 
-  private async bring(name: string, { snapshot, volume, homes }: VolumeSource): Promise<void> {
+  private async bring(name: string, bytes: number, { snapshot, volume, homes }: VolumeSource): Promise<void> {
     const path = snapshot === undefined ? `${volume}/as/${name}` : `${snapshot}/${numberText(ONLY)}`;
+    const snapshots = await this.snapshots();
     let failure: unknown = new Error(`no machine has the data of ${snapshot ?? volume}`);
     for (const home of homes) {
       if (home === this.node) continue;
@@ -309,7 +312,8 @@ export class ReplicatedVolumes implements Receiver {
         const sender = this.deps.nodes.get('', home);
         const isTrusted = sender !== undefined && workerIdOf(sender) === undefined;
         const content = await fetchFrom(this.deps.request, home, path);
-        return await (await this.snapshots()).receive(name, ONLY, content, undefined, isTrusted);
+        const fromWorker = isTrusted ? undefined : { clock: this.deps.clock, bytes };
+        return await snapshots.receive(name, ONLY, content, undefined, fromWorker).finally(() => content.destroy());
       } catch (error) {
         failure = error;
       }

@@ -4,17 +4,19 @@
  *
  * `btrfs send` and `receive` stream; all else goes through the launcher.
  */
-import { spawn } from 'node:child_process';
 import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Transform, type Readable } from 'node:stream';
 import { runOrThrow, type Command } from '../../../host/command.js';
+import type { Clock } from '../../../base/clock.js';
 import { renameForGood } from '../../../base/directories.js';
-import { feed } from '../feed.js';
+import { KeyedMutex } from '../keyed-mutex.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
+import { OutgoingClones } from './outgoing-clones.js';
+import { paced } from './pace.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
-import { sendSnapshot, snapshotRemover } from './subvolumes.js';
+import { receiveThrough, sendSnapshot, snapshotRemover } from './subvolumes.js';
 import { checkedStream, confinedReceive, foreignUuids } from './untrusted-stream.js';
 
 const TIMEOUT_MS = 60_000;
@@ -25,6 +27,23 @@ const KEPT = 2;
 const SPARED_SHARE = 0.1;
 const SPARED_BYTES = 2 ** 30;
 const SMALL_BYTES = 4 * 2 ** 20;
+/** A worker's copy may take so many times the size of its volume, and so many bytes more: btrfs reserves more than it writes. */
+const QUOTA_FACTOR = 2;
+const QUOTA_SLACK_BYTES = 32 * 2 ** 20;
+const CREATION_POLL_MS = 10;
+
+/** What it takes to receive a copy from a worker, which is not trusted. */
+export interface FromWorker {
+  readonly clock: Pick<Clock, 'sleep' | 'timer'>;
+  /** The size of the volume. */
+  readonly bytes: number;
+}
+
+interface Confinement extends FromWorker {
+  readonly volume: string;
+  readonly path: string;
+  readonly signal: AbortSignal;
+}
 
 interface Found {
   readonly number: SnapshotNumber;
@@ -32,9 +51,13 @@ interface Found {
 }
 
 export class Snapshots {
+  readonly clones: OutgoingClones;
   private readonly own: string;
   private readonly received: string;
   private readonly receiving = new Set<string>();
+  /** By volume, the newest copy that a worker sends. */
+  private readonly fromWorkers = new Map<string, AbortController>();
+  private readonly turns = new KeyedMutex();
   /** Of all copies: those that come at the same time share the room. */
   private bytesReceived = 0;
   private readonly delete: (path: string) => Promise<void>;
@@ -47,6 +70,7 @@ export class Snapshots {
     this.own = join(root, 'snapshots');
     this.received = join(root, 'copies');
     this.delete = snapshotRemover(command);
+    this.clones = new OutgoingClones(command, root);
   }
 
   /** Also removes what was on its way when the agent ended. */
@@ -55,6 +79,7 @@ export class Snapshots {
     for (const name of await readdir(this.received)) {
       if (!name.endsWith(DONE)) await this.delete(join(this.received, name));
     }
+    await this.clones.prepare();
   }
 
   /** Removes all whose volumes have such names. */
@@ -114,16 +139,39 @@ export class Snapshots {
     return sendSnapshot(path, base && pathOf(base), signal);
   }
 
-  /** Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there. What a worker sends is not trusted. */
+  /**
+   * Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there.
+   * Workers share one quota for a volume: a new copy ends the one before, whose connection may be dead.
+   */
   async receive(
     volume: string,
     number: SnapshotNumber,
     content: Readable,
     isWanted: () => boolean = () => true,
-    isTrusted = true,
+    fromWorker?: FromWorker,
   ): Promise<void> {
     checkVolumeName(volume);
     const path = join(this.received, `${volume}@${numberText(number)}`);
+    if (!fromWorker) return this.keep(path, content, isWanted, () => this.receiveFromPeer(content));
+    const abort = new AbortController();
+    this.fromWorkers.get(volume)?.abort(new Error(`another copy of ${volume} is arriving`));
+    this.fromWorkers.set(volume, abort);
+    const confinement = { ...fromWorker, volume, path, signal: abort.signal };
+    try {
+      await this.turns.take(volume, () =>
+        this.keep(path, content, isWanted, () => this.receiveFromWorker(content, confinement)),
+      );
+    } finally {
+      if (this.fromWorkers.get(volume) === abort) this.fromWorkers.delete(volume);
+    }
+  }
+
+  private async keep(
+    path: string,
+    content: Readable,
+    isWanted: () => boolean,
+    receive: () => Promise<void>,
+  ): Promise<void> {
     if (await exists(`${path}${DONE}`)) {
       content.resume();
       return;
@@ -133,7 +181,7 @@ export class Snapshots {
     this.receiving.add(name);
     try {
       if (await exists(path)) await this.delete(path);
-      await this.receiveInto(content, isTrusted ? undefined : { volume, name });
+      await receive();
       // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
       await writeBack(this.command, path);
       if (!isWanted()) throw new Error(`${name} is no longer needed`);
@@ -146,38 +194,29 @@ export class Snapshots {
     }
   }
 
-  /** With `confinedTo`, the stream may create that snapshot and touch nothing else. */
-  private async receiveInto(
+  private async receiveFromPeer(content: Readable): Promise<void> {
+    await receiveThrough(content, [await this.whileThereIsRoom()], ['btrfs', 'receive', '-q', '-e', this.received]);
+  }
+
+  /** The stream may create that snapshot and touch nothing else. The kernel's quota also counts metadata, and what the parent has. */
+  private async receiveFromWorker(
     content: Readable,
-    confinedTo: { readonly volume: string; readonly name: string } | undefined,
+    { volume, path, clock, bytes, signal }: Confinement,
   ): Promise<void> {
-    const listing = confinedTo ? await this.btrfs('subvolume', 'list', '-u', '-R', this.root) : '';
-    const checked = await this.whileThereIsRoom();
+    const foreign = foreignUuids(await this.btrfs('subvolume', 'list', '-u', '-R', this.root), volume);
+    const room = await this.whileThereIsRoom();
     const mountPoint = join(this.root, 'confined');
-    if (confinedTo !== undefined) await mkdir(mountPoint, { recursive: true, mode: 0o700 });
-    const [program, ...args] =
-      confinedTo === undefined
-        ? ['btrfs', 'receive', '-q', '-e', this.received]
-        : confinedReceive(this.received, mountPoint);
-    const safe =
-      confinedTo === undefined ? checked : checkedStream(confinedTo.name, foreignUuids(listing, confinedTo.volume));
-    const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
-    let said = '';
-    child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
-    const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
-    try {
-      await Promise.all([
-        feed(content, checked, ended),
-        ...(safe === checked ? [] : [feed(checked, safe, ended)]),
-        feed(safe, child.stdin, ended),
-      ]);
-    } catch (error) {
-      child.kill('SIGKILL');
-      await ended.catch(() => undefined);
-      if (said === '') throw error;
-    }
-    const code = await ended;
-    if (code !== 0) throw new Error(`btrfs receive ended with ${code}: ${said.trim()}`);
+    await mkdir(mountPoint, { recursive: true, mode: 0o700 });
+    signal.throwIfAborted();
+    const checked: Transform = checkedStream(basename(path), foreign, async () => {
+      while (!checked.destroyed && !(await exists(path))) await clock.sleep(CREATION_POLL_MS);
+      if (checked.destroyed) return;
+      await this.btrfs('qgroup', 'limit', String(Math.ceil(QUOTA_FACTOR * bytes + QUOTA_SLACK_BYTES)), path);
+    });
+    signal.addEventListener('abort', () => checked.destroy(signal.reason as Error));
+    await receiveThrough(content, [paced(clock), room, checked], confinedReceive(this.received, mountPoint));
+    // Snapshots of it would inherit the limit, also after the volume has grown.
+    await this.btrfs('qgroup', 'limit', 'none', path);
   }
 
   /** Passes bytes on, and fails before they take the last room from the volumes of this machine. */

@@ -11,12 +11,16 @@
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { PoolError } from '../pool/volume-pool.js';
+import { paced } from './pace.js';
 import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 const PATH = '/skein/v1/volumes/';
 const MAX_ANSWER_BYTES = 64 * 1024;
+/** Each runs a `btrfs send`. A node provisions four volumes at a time. */
+export const MAX_FETCHES_PER_WORKER = 8;
 
 export interface Receiver {
   list(volume: string): Promise<readonly SnapshotNumber[]>;
@@ -38,12 +42,49 @@ export class Refused extends Error {
 const NO_ROOM = 507;
 export const isNoRoom = (error: unknown): boolean => error instanceof PoolError && error.code === 'ERR_POOL_FULL';
 
+export interface Workers {
+  readonly clock: Clock;
+  /** The name of the worker that asks; undefined for a peer. */
+  readonly nameOf: (request: IncomingMessage) => string | undefined;
+}
+
 /** Answers requests for {@link PATH}; false leaves others alone. Only for callers that were authorized. */
-export const transferHandler =
-  (receiver: Receiver, log: Logger, isTrusted: (request: IncomingMessage) => boolean = () => true) =>
-  (request: IncomingMessage, response: ServerResponse): boolean => {
+export function transferHandler(receiver: Receiver, log: Logger, workers?: Workers) {
+  const fetches = new Set<{ readonly worker: string }>();
+
+  async function serve(open: () => Promise<Readable>, response: ServerResponse, worker: string | undefined) {
+    if (!workers || worker === undefined) return pipeline(await open(), response);
+    if ([...fetches].filter((one) => one.worker === worker).length >= MAX_FETCHES_PER_WORKER)
+      throw new Refused(`${worker} is fetching ${MAX_FETCHES_PER_WORKER} volumes already`);
+    const fetch = { worker };
+    fetches.add(fetch);
+    try {
+      await pipeline(await open(), paced(workers.clock), response);
+    } finally {
+      fetches.delete(fetch);
+    }
+  }
+
+  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const [volume = '', text, other] = (request.url ?? '').slice(PATH.length).split('/');
+    const [number, worker] = [parseNumber(text), workers?.nameOf(request)];
+    if (request.method === 'GET' && text === undefined) {
+      response.end(JSON.stringify((await receiver.list(volume)).map(numberText)));
+    } else if (request.method === 'GET' && (number || (text === 'as' && other))) {
+      await serve(
+        () => (number ? receiver.read(volume, number) : receiver.clone(volume, other ?? '')),
+        response,
+        worker,
+      );
+    } else if (request.method === 'PUT' && number) {
+      await receiver.receive(volume, number, request, worker === undefined);
+      response.writeHead(204).end();
+    } else response.writeHead(400).end();
+  }
+
+  return (request: IncomingMessage, response: ServerResponse): boolean => {
     if (!request.url?.startsWith(PATH)) return false;
-    answer(receiver, request, response, isTrusted(request)).catch((error: unknown) => {
+    answer(request, response).catch((error: unknown) => {
       log.warn('volume transfer failed', { url: request.url, error: errorText(error) });
       if (response.headersSent) response.destroy();
       else
@@ -53,24 +94,6 @@ export const transferHandler =
     });
     return true;
   };
-
-async function answer(
-  receiver: Receiver,
-  request: IncomingMessage,
-  response: ServerResponse,
-  isTrusted: boolean,
-): Promise<void> {
-  const [volume = '', text, other] = (request.url ?? '').slice(PATH.length).split('/');
-  const number = parseNumber(text);
-  if (request.method === 'GET' && text === undefined) {
-    response.end(JSON.stringify((await receiver.list(volume)).map(numberText)));
-  } else if (request.method === 'GET' && (number || (text === 'as' && other))) {
-    const content = await (number ? receiver.read(volume, number) : receiver.clone(volume, other ?? ''));
-    await pipeline(content, response);
-  } else if (request.method === 'PUT' && number) {
-    await receiver.receive(volume, number, request, isTrusted);
-    response.writeHead(204).end();
-  } else response.writeHead(400).end();
 }
 
 /** Begins a request to a node's server. */

@@ -8,6 +8,7 @@
  */
 import { basename } from 'node:path';
 import { Transform } from 'node:stream';
+import { callbackify } from 'node:util';
 
 const MAGIC = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
 /** Length, command and checksum. */
@@ -67,9 +68,17 @@ function checkCommand(
   }
 }
 
-/** Passes on whole commands, each after it was checked. `name` is the snapshot that the stream must create; it may name none of the `foreign` UUIDs. */
-export function checkedStream(name: string, foreign: ReadonlySet<string> = new Set()): Transform {
+/**
+ * Passes on whole commands, each after it was checked. `name` is the snapshot that the stream must create; it may name none of the `foreign` UUIDs.
+ * What follows the command that creates the snapshot is held back until `beforeContent` has resolved.
+ */
+export function checkedStream(
+  name: string,
+  foreign: ReadonlySet<string> = new Set(),
+  beforeContent: () => Promise<void> = () => Promise.resolve(),
+): Transform {
   let rest: Buffer = Buffer.alloc(0);
+  let hasContent = false;
   let state: 'magic' | 'first' | 'commands' | 'ended' = 'magic';
   /** The length of the part at the beginning of `data`; 0 if that is not complete. */
   function check(data: Buffer): number {
@@ -91,13 +100,19 @@ export function checkedStream(name: string, foreign: ReadonlySet<string> = new S
     transform(chunk: Buffer, _encoding, done) {
       const data = Buffer.concat([rest, chunk]);
       let at = 0;
+      let contentAt: number | undefined;
       try {
-        for (let length = check(data); length > 0; length = check(data.subarray(at))) at += length;
+        for (let length = check(data); length > 0; length = check(data.subarray(at))) {
+          at += length;
+          if (!hasContent && state === 'commands') [hasContent, contentAt] = [true, at];
+        }
       } catch (cause) {
         return done(new Error(`the copy is refused: ${(cause as Error).message}`, { cause }));
       }
       rest = data.subarray(at);
-      done(null, data.subarray(0, at));
+      if (contentAt === undefined) return done(null, data.subarray(0, at));
+      this.push(data.subarray(0, contentAt));
+      callbackify(() => beforeContent().then(() => data.subarray(contentAt, at)))(done);
     },
     flush: (done) => done(state === 'ended' ? null : new Error('the copy ended early')),
   });

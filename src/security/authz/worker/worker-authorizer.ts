@@ -3,10 +3,12 @@
  * has the rights of a kubelet, less those by which it could outlive its removal or draw traffic, plus those for the volumes on its
  * machine. WorkerRestriction limits what it may change in them.
  */
+import type { KubeObject } from '../../../api/object.js';
 import { IMAGES, parseClusterImage } from '../../../api/registry/names.js';
+import { COPIES } from '../../../api/storage/claims.js';
 import type { VolumeSnapshotContent } from '../../../api/storage/snapshots.js';
 import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
-import { workerIdOf, workerOf } from '../../../api/workers/nodes.js';
+import { mountsNfs, takesVolumeCopies, workerIdOf, workerOf } from '../../../api/workers/nodes.js';
 import { WORKER_CERTIFICATES_PATH, WORKER_FEED_PATH } from '../../../api/workers/protocol.js';
 import {
   ALLOW,
@@ -81,7 +83,7 @@ export class WorkerAuthorizer implements Authorizer {
         if (verb === 'create') return deny('a worker is registered by its join');
         return allowIf(verb === 'delete' && name === node);
       case 'persistentvolumes':
-        if (verb === 'get') return allowIf(isInScope());
+        if (verb === 'get') return allowIf(isInScope() || this.mayGetCopy(node, name));
         return allowIf(verb === 'create' || ((CHANGES.has(verb) || verb === 'delete') && scope().held.has(name)));
       case 'persistentvolumeclaims':
         return allowIf((verb === 'get' || verb === 'update') && isInScope());
@@ -110,13 +112,24 @@ export class WorkerAuthorizer implements Authorizer {
         return allowIf(held.has(name) || (verb === 'get' && sources.has(name)));
       }
       case `mounts.${TRANSFER_GROUP}`:
-        return allowIf(scope().mounted.has(name));
+        // An NFS client can forge file handles, which the server resolves in the volume's whole file system.
+        return allowIf(mountsNfs(this.clusterObject('nodes', node)) && scope().mounted.has(name));
       case `archives.${TRANSFER_GROUP}`:
       case `announcements.${TRANSFER_GROUP}`:
         return ALLOW;
       default:
         return NO_OPINION;
     }
+  }
+
+  private clusterObject(resource: string, name: string): KubeObject | undefined {
+    return this.sources.lookup.get({ group: '', resource, namespace: '', name });
+  }
+
+  /** It reads a volume's size before it takes the first copy from another worker. */
+  private mayGetCopy(node: string, volume: string): boolean {
+    const isReplicated = this.clusterObject('persistentvolumes', volume)?.metadata.annotations?.[COPIES] !== undefined;
+    return isReplicated && takesVolumeCopies(this.clusterObject('nodes', node));
   }
 
   /** It has the snapshot, or the volume of which it is to be taken. */

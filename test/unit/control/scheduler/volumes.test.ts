@@ -120,6 +120,25 @@ describe('the scheduler and volumes', () => {
     await until('placed', () => nodeOf('first') === 'a' && nodeOf('second') === 'b');
   });
 
+  it('places a pod whose volume is shared over NFS on a worker only once that is labeled for it', async () => {
+    const label = (name: string, labels: object) => client.patch(NODES, '', name, 'merge', { metadata: { labels } });
+    for (const name of ['a', 'b']) await label(name, { 'skein.dev/kubelet': 'worker' });
+    const accessModes = ['ReadWriteMany' as const];
+    const csi = { driver: 'volumes.skein.dev', volumeHandle: 'v', volumeAttributes: { nfs: 'true' } };
+    client.seed<PersistentVolume>(
+      PERSISTENTVOLUMES,
+      volume('v', '1Gi', { ...onNode('a'), ...refersTo('data'), accessModes, csi }),
+    );
+    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { accessModes }));
+    await bind('data', 'v');
+    client.seed<Pod>(PODS, podWith('web', 'data'));
+    await until('refused', () =>
+      /2 node\(s\) are workers without the label worker.skein.dev\/nfs=true/.test(refusal('web') ?? ''),
+    );
+    await label('b', { 'worker.skein.dev/nfs': 'true' });
+    await until('placed', () => nodeOf('web') === 'b');
+  });
+
   describe('with a replicated volume', () => {
     const on = (nodeName: string, metadata: Partial<Pod['metadata']> = {}) => {
       const pod = podWith('old', 'data');

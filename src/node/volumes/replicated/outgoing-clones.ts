@@ -1,0 +1,60 @@
+/**
+ * Snapshots that exist only while another machine fetches a volume. That machine chooses the snapshot's name, which is part of the stream.
+ * So each is in a directory of its own, where no name can meet that of another volume's snapshot.
+ */
+import { mkdir, readdir, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { runOrThrow, type Command } from '../../../host/command.js';
+import { checkVolumeName } from '../pool/volume-pool.js';
+import { numberText, type SnapshotNumber } from './snapshot-number.js';
+import { sendSnapshot, snapshotRemover } from './subvolumes.js';
+
+/** Below the root of the pool's btrfs. */
+export const OUTGOING = 'outgoing';
+const OPTIONS = { timeoutMs: 60_000 };
+const NEVER = new AbortController().signal;
+
+export class OutgoingClones {
+  private readonly directory: string;
+  private readonly delete: (path: string) => Promise<void>;
+  private serial = 0;
+
+  constructor(
+    private readonly command: Command,
+    private readonly root: string,
+  ) {
+    this.directory = join(root, OUTGOING);
+    this.delete = snapshotRemover(command);
+  }
+
+  /** Also removes what was being sent when the agent ended. */
+  async prepare(): Promise<void> {
+    await mkdir(this.directory, { recursive: true, mode: 0o700 });
+    for (const name of await readdir(this.directory)) await this.remove(join(this.directory, name));
+  }
+
+  /** The volume as it is now, as that snapshot of `as`. The snapshot is deleted afterwards; `onLeft` is told if that fails. */
+  async send(volume: string, as: string, number: SnapshotNumber, onLeft: (error: unknown) => void): Promise<Readable> {
+    checkVolumeName(volume);
+    checkVolumeName(as);
+    const directory = join(this.directory, String(++this.serial));
+    const path = join(directory, `${as}@${numberText(number)}`);
+    const remove = () => this.remove(directory).catch(onLeft);
+    await mkdir(directory);
+    try {
+      const source = join(this.root, 'volumes', volume);
+      await runOrThrow(this.command, 'btrfs', ['subvolume', 'snapshot', '-r', source, path], OPTIONS);
+    } catch (error) {
+      await remove();
+      throw error;
+    }
+    // The kernel does not delete a snapshot that is still being sent.
+    return sendSnapshot(path, undefined, NEVER, () => void remove());
+  }
+
+  private async remove(directory: string): Promise<void> {
+    for (const name of await readdir(directory)) await this.delete(join(directory, name));
+    await rmdir(directory);
+  }
+}
