@@ -60,6 +60,7 @@ import { storeWarnings } from '../cluster/store-damage.js';
 import { createTokenStore } from '../admin/tokens.js';
 import { tracedStore } from '../cluster/write-tracing.js';
 import { isUpstreamKubelet } from '../api/node-kinds.js';
+import { nodeRangeWarnings } from './pod-range.js';
 import { kubernetesIp } from './service-addresses.js';
 import type { Workers } from './workers.js';
 import type { UserInfo } from '../security/authn/user.js';
@@ -304,6 +305,7 @@ function createExtension(
       ...describeStatus(clusterId, replica, mesh, clock.monotonicMs(), [
         ...storeWarnings(config.dataDir, replica),
         ...sites.warnings(),
+        ...nodeRangeWarnings(clusterCidr, replica.list('', 'nodes') as readonly Node[]),
         ...warnings(),
         ...mesh.warnings(),
         ...release.warnings(),

@@ -214,8 +214,10 @@ export const agentConfigSchema = z.strictObject({
     .default(0)
     .describe("MTU of pods in bytes; 0 derives it from the machine's link. Paths that carry less are detected"),
   clusterCidr: cidr
-    .default(DEFAULT_CLUSTER_CIDR)
-    .describe('CIDR range for pod addresses in a new cluster; each node gets a /24 of it'),
+    .optional()
+    .describe(
+      `CIDR range for pod addresses in a new cluster; each node gets a /24 of it. Without it, ${DEFAULT_CLUSTER_CIDR}, or its first /16 if Services or this machine have addresses in that`,
+    ),
   serviceCidr: cidr.default('10.96.0.0/12').describe('CIDR range for Service cluster IPs'),
   ipv6Prefix: z
     .string()

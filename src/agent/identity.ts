@@ -24,7 +24,7 @@ import { FORMATS } from '../store/formats.js';
 import type { AgentConfig } from './config.js';
 import { NAME_TAKEN_FILE } from '../cluster/node-name-claim.js';
 import { readFoundingFacts, removeFoundingFacts } from '../admin/offline/founding-file.js';
-import { foundingRanges } from './pod-range.js';
+import { foundingRanges, machineRangeWarning, type FoundingRanges } from './pod-range.js';
 import { kubernetesIp } from './service-addresses.js';
 
 export interface Enrolment {
@@ -55,6 +55,13 @@ export type MachineNames = Required<Pick<ServingRequest, 'addresses' | 'dnsNames
 
 /** Loads the identity of the data directory, or makes one. Errors are one line each. */
 export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames): Promise<Enrolment> {
+  const enrolment = await findIdentity(deps, config, names);
+  const warning = machineRangeWarning(enrolment.identity.clusterCidr, names.addresses);
+  if (warning !== undefined) deps.log.warn(warning);
+  return enrolment;
+}
+
+async function findIdentity(deps: Deps, config: AgentConfig, names: MachineNames): Promise<Enrolment> {
   await mkdir(config.dataDir, { recursive: true, mode: 0o700 });
   const token = config.join === undefined ? undefined : parseTokenLoosely(config.join);
   await completeReplacement(config.dataDir);
@@ -69,7 +76,8 @@ export async function enrol(deps: Deps, config: AgentConfig, names: MachineNames
   const peerKey = await newPeerKey();
   const keys = { nodeName: config.name, peerId: peerIdOf(peerKey), peerKey };
   if (config.join === undefined) {
-    const { clusterCidr, serviceCidr } = restored ?? foundingRanges(config, names.addresses);
+    const { clusterCidr, serviceCidr, warning }: FoundingRanges = restored ?? foundingRanges(config, names.addresses);
+    if (warning !== undefined) deps.log.warn(warning);
     const identity = await foundCluster(deps, keys, {
       clusterCidr,
       serviceCidr,

@@ -5,6 +5,7 @@
  */
 import { fencedClients } from '../agent/api.js';
 import { loadConfig } from '../agent/config.js';
+import { foundingRanges } from '../agent/pod-range.js';
 import { createControlPlane, type ControlPlaneSettings } from '../agent/control-plane.js';
 import { createKubelet } from '../agent/kubelet.js';
 import { createStore, type StoreSettings } from '../agent/store.js';
@@ -31,8 +32,8 @@ import { SimCluster, type ProcessParts, type SimClusterOptions, type SimPeer, ty
 import { SimMachine } from './sim-machine.js';
 import { onClock, runtimeOn, SimFiles } from './sim-runtime.js';
 
-const { clusterCidr, serviceCidr, ...SETTINGS } = loadConfig({ name: 'simulated' }, {}, undefined);
-const IDENTITY = { clusterCidr, serviceCidr, caCertPem: 'a certificate' };
+const SETTINGS = loadConfig({ name: 'simulated' }, {}, undefined);
+const IDENTITY = { ...foundingRanges(SETTINGS, []), caCertPem: 'a certificate' };
 const CLUSTER_SECRET = new Uint8Array(32).fill(7);
 const KUBELET_PORT = 10_250;
 

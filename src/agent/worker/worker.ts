@@ -37,6 +37,7 @@ import type { AgentConfig } from '../config.js';
 import { listenHostOf } from '../machine-names.js';
 import type { NodeSettings } from '../node-settings.js';
 import { createNode, vacateNode } from '../node.js';
+import { machineRangeWarning } from '../pod-range.js';
 import { preparePromotion, RoleChange } from '../role.js';
 import type { RunOptions } from '../run-options.js';
 import { plainStartError, surviveUncaughtErrors } from '../start-errors.js';
@@ -68,6 +69,8 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   const directory = join(dataDir, WORKER_DIRECTORY);
   const kernelEvents = new KernelEvents(base, ADDRESSES_AND_ROUTES);
   const address = await MachineAddress.find({ ...base, events: kernelEvents }, config);
+  const rangeWarning = machineRangeWarning(clusterCidr, address.all);
+  if (rangeWarning !== undefined) log.warn(rangeWarning);
 
   const ended = deferred<Ending>();
   if (signal.aborted) return;

@@ -20,6 +20,7 @@ import { addSettings } from './agent.js';
 import { examine, report } from './check.js';
 import { onEnterpriseLinux } from '../../installation/packages.js';
 import { isWorker } from '../../agent/role.js';
+import { checkPodRange } from '../../agent/pod-range-check.js';
 
 interface Flags extends Record<string, unknown> {
   readonly withDocker?: boolean;
@@ -81,6 +82,8 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
     return void context.stdout.write(
       'This machine is a witness of the cluster. It starts with each boot; `skein status` on any other shows it.\n',
     );
+  const warning = await checkPodRange(context.clock, place);
+  if (warning !== undefined) context.stderr.write(`Warning: ${warning}\n`);
   if (isWorker(place.dataDir))
     return void context.stdout.write(
       'This machine is a worker of the cluster. The agent starts at every boot; `skein status` on a peer shows it.\n',
