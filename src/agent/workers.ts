@@ -6,10 +6,9 @@ import type { WorkerHandlers } from '../admin/workers/routes.js';
 import { createTokenStore } from '../admin/tokens.js';
 import { conflict } from '../api/errors.js';
 import { KUBELET_LABEL } from '../api/node-kinds.js';
-import { isReady } from '../api/readiness.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
-import { MESH_ANNOTATION, CA_ANNOTATION, WORKER_ID, workerUser } from '../api/workers/nodes.js';
+import { MESH_ANNOTATION, CA_ANNOTATION, isReadyWorker, WORKER_ID, workerUser } from '../api/workers/nodes.js';
 import type { FeedInfo } from '../api/workers/protocol.js';
 import type { Cancel } from '../base/clock.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
@@ -213,7 +212,7 @@ export function createWorkers(base: ComponentBase, config: AgentConfig, parts: W
     list: () =>
       directory.list().map(({ name, id, address }) => {
         const node = nodes.get('', name);
-        return { name, id, address, ready: isReady(node), version: node?.status?.nodeInfo?.kubeletVersion };
+        return { name, id, address, ready: isReadyWorker(node), version: node?.status?.nodeInfo?.kubeletVersion };
       }),
     async demote(token) {
       if (!peers().some(({ id, liveness }) => id !== peerMesh.selfId && liveness === 'alive'))

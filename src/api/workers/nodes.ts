@@ -1,6 +1,7 @@
 /** How a worker shows in the API: its Node is its registration, and its certificate names the id that the Node holds. Pure. */
 import { KUBELET_LABEL } from '../node-kinds.js';
 import type { KubeObject } from '../object.js';
+import { isReady } from '../readiness.js';
 import type { Node } from '../types/core-v1.js';
 import { inNetwork, parseAddress, parseNetwork } from '../../base/ip-address.js';
 
@@ -31,6 +32,10 @@ type Described = Pick<KubeObject, 'metadata'> | undefined;
 
 export const workerIdOf = (node: Described): string | undefined => node?.metadata.annotations?.[WORKER_ID];
 export const isWorkerNode = (node: Described): boolean => node?.metadata.labels?.[KUBELET_LABEL] === WORKER_KUBELET;
+
+/** A demoted peer's Node is still ready from before. Only the running worker annotates it, and by then it has deleted the cluster's keys. */
+export const isReadyWorker = (node: Node | undefined): boolean =>
+  isReady(node) && node?.metadata.annotations?.[CA_ANNOTATION] !== undefined;
 
 /** Whether the Node is a worker's whose certificate another CA signed. */
 export const isOfOtherCa = (node: Described, caHash: string): boolean =>

@@ -129,13 +129,11 @@ describe('a cluster with a worker', function () {
       };
       const [said] = await Promise.all([one.skein(MAIN, 'peer', verb, worker.name), restart()]);
       assert.match(said, verb === 'promote' ? /is a peer now/ : /is a worker now/);
+      const hasKeys = (await readdir(worker.dataDir)).some((name) => /^(pki|store|admin)/.test(name));
+      assert.equal(hasKeys, verb === 'promote');
       await one.ready(verb === 'promote' ? 3 : 2);
       await runPod(`after-${verb}`);
     }
-    assert.deepEqual(
-      (await readdir(worker.dataDir)).filter((name) => /^(pki|store|admin)/.test(name)),
-      [],
-    );
     assert.equal(await statusAs(before, one.ports[0], `${DEFAULT}/secrets/mine`), 403);
   });
 
