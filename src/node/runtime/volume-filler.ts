@@ -18,13 +18,13 @@ import {
   unlink,
   type FileHandle,
 } from 'node:fs/promises';
+import { below, withRoomFor } from './copy-limits.js';
 
 /** Present until the copy is whole, so that one that was interrupted is made again. */
 const UNFINISHED = '.skein-filling';
+const MAX_BYTES = 10 * 2 ** 30;
 const DIRECTORY = constants.O_RDONLY | constants.O_DIRECTORY;
 
-const below = (directory: Buffer | string, name: Buffer | string) =>
-  Buffer.concat([directory, '/', name].map((part) => Buffer.from(part)));
 const inside = ({ fd }: FileHandle, name: Buffer | string) => below(`/proc/self/fd/${fd}`, name);
 const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
   if (error.code !== code) throw error;
@@ -95,6 +95,10 @@ async function fillNow(source: string, volume: string): Promise<void> {
   const facts = await stat(source);
   // All that an image without the directory has; the volume stays writable for every user then.
   if (facts.uid === 0 && (facts.mode & 0o7777) === 0o755 && (await readdir(source)).length === 0) return;
+  await withRoomFor(source, volume, () => copyInto(volume, source, facts), MAX_BYTES);
+}
+
+async function copyInto(volume: string, source: string, facts: Stats): Promise<void> {
   await using(await open(volume, DIRECTORY), async (directory) => {
     await (await open(inside(directory, UNFINISHED), 'wx').catch(ignoring('EEXIST')))?.close();
     await copyEntries(source, directory);

@@ -2,6 +2,7 @@
 import { chown, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
+import { withRoomFor } from '../copy-limits.js';
 import { RuntimeError, type Mount } from '../runtime.js';
 import type { ImageConfig } from './manifests.js';
 import { findInRootfs } from './rootfs.js';
@@ -68,8 +69,9 @@ export async function fillVolumes(command: Command, folder: string, id: string, 
   for (const [index, path] of paths.entries()) {
     const source = await findInRootfs([rootfs], path);
     if (!source?.stats.isDirectory()) continue;
-    await runOrThrow(command, 'cp', ['-a', '--', `${source.path}/.`, directoryOf(folder, index)], {
-      timeoutMs: COPY_MS,
-    });
+    const target = directoryOf(folder, index);
+    await withRoomFor(source.path, target, () =>
+      runOrThrow(command, 'cp', ['-a', '--', `${source.path}/.`, target], { timeoutMs: COPY_MS }),
+    );
   }
 }

@@ -1,18 +1,22 @@
 import assert from 'node:assert/strict';
 import {
   chmodSync,
+  linkSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
+  statfsSync,
   statSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { withRoomFor } from '../../../../src/node/runtime/copy-limits.js';
 import { fillVolume } from '../../../../src/node/runtime/volume-filler.js';
 
 describe('filling a volume from an image', () => {
@@ -65,5 +69,30 @@ describe('filling a volume from an image', () => {
     symlinkSync(at('outside'), at('volume/sub'));
     await assert.rejects(fill(), { code: /ENOTDIR|ELOOP/ });
     assert.deepEqual(readdirSync(at('outside')), []);
+  });
+
+  it('copies a file whose name is not UTF-8', async () => {
+    const name = Buffer.from('caf\xe9', 'latin1');
+    writeFileSync(Buffer.concat([Buffer.from(at('outside/')), name]), '');
+    await fillVolume(at('outside'), at('volume'));
+    assert.deepEqual(readdirSync(at('volume'), 'buffer'), [name]);
+  });
+
+  it('writes nothing when hard links and holes add up to more than the limit', async () => {
+    truncateSync(at('image/sub/file'), 2 ** 30);
+    for (let i = 0; i < 10; i++) linkSync(at('image/sub/file'), at(`image/${i}`));
+    await assert.rejects(fill(), { code: 'ERR_CREATE_CONTAINER', message: /has more than 10240 MiB$/ });
+    assert.deepEqual(readdirSync(at('volume')), []);
+  });
+
+  it('refuses a copy that does not fit on the disk beside those in progress', async () => {
+    const { bavail, blocks, bsize } = statfsSync(root);
+    const roomBytes = (bavail - Math.min(blocks / 10, bavail / 2)) * bsize;
+    truncateSync(at('image/sub/file'), Math.floor(0.7 * roomBytes));
+    const copy = (work: () => Promise<unknown>) => withRoomFor(at('image'), at('volume'), work);
+    const refused = () => assert.rejects(copy(assert.fail), { message: /and the disk has room for \d+ MiB$/ });
+    await copy(refused);
+    // The room is free again.
+    await copy(refused);
   });
 });
