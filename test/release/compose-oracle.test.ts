@@ -11,7 +11,7 @@ import fc from 'fast-check';
 import { stringify } from 'yaml';
 import { ComposeError } from '../../src/compose/problems.js';
 import { comparable, DIRECTORY, ownAnswer, type Json, type Sample } from '../unit/compose/project.js';
-import { SAMPLES } from '../unit/compose/samples.js';
+import { DIFFERENCES, SAMPLES } from '../unit/compose/samples.js';
 
 const PROGRAM = process.env['DOCKER_COMPOSE'] ?? 'docker-compose';
 const ANSWERS = new URL('../unit/compose/answers.json', import.meta.url);
@@ -52,6 +52,9 @@ const joined = (...parts: string[]) => fc.array(some(...parts), { maxLength: 7 }
 const list = (...choices: string[]) => fc.uniqueArray(some(...choices), { minLength: 1, maxLength: 3 });
 const ENV = { SET: 'value', EMPTY: '' };
 
+const WORD_PARTS = ['a', '1', ' ', ' ', '""', "'c d'", '"e f"', '\\ ', '\\"', '\\n', '"\\t"', ';', '2>', '#', '\n'];
+const SUBSTITUTIONS = ['`g h`', '`g "h;" \\i`', '$$(i j)', '$$(i "j;" \\k `l`)', '$$'];
+
 const variable = fc.letrec<{ text: string }>((tie) => ({
   text: fc
     .array(
@@ -67,6 +70,7 @@ const variable = fc.letrec<{ text: string }>((tie) => ({
     .map((parts) => parts.join('')),
 })).text;
 
+/** No list names a label or a mount twice: see DIFFERENCES. */
 const service = fc.record(
   {
     command: some<Json>('a b', ['c'], null),
@@ -75,7 +79,7 @@ const service = fc.record(
       list('A=1', 'B=2', 'SET', 'UNSET', 'C='),
       fc.dictionary(some('A', 'B', 'SET'), some<Json>('x', 1, null)),
     ),
-    labels: fc.oneof(list('a=1', 'b=2', 'c'), fc.dictionary(some('a', 'b'), some('x', 'y'))),
+    labels: fc.oneof(list('a=1', 'b=2', 'c'), list('a', 'b'), fc.dictionary(some('a', 'b'), some('x', 'y'))),
     ports: list('80', '80:80', '81:80', '80:80/udp', '127.0.0.1:80:80', '90-91:90-91'),
     volumes: list('./a:/a', './b:/a:ro', 'data:/b', '/c', '/x:/c'),
     cap_add: list('A', 'B', 'C'),
@@ -106,6 +110,11 @@ describe('the Compose reader and Docker Compose', function () {
     assert.deepEqual(answers, JSON.parse(readFileSync(ANSWERS, 'utf8')));
   });
 
+  it('differ where the manual says so', () => {
+    for (const [name, { sample, key, docker }] of Object.entries(DIFFERENCES))
+      assert.deepEqual(oracle(sample).services.web[key], docker, name);
+  });
+
   it('agree on variables', () =>
     check(variable, (value) => ({
       env: ENV,
@@ -127,12 +136,9 @@ describe('the Compose reader and Docker Compose', function () {
   });
 
   it('agree on commands', () =>
-    check(
-      joined('a', 'b', ' ', ' ', '""', "'c d'", '"e f"', '\\ ', '\\"', '\\n', '"\\t"', ';', '2>', '#', '\n'),
-      (command) => ({
-        files: { 'compose.yaml': stringify({ services: { web: { image: 'web', command: `run ${command}` } } }) },
-      }),
-    ));
+    check(joined(...WORD_PARTS, ...SUBSTITUTIONS), (command) => ({
+      files: { 'compose.yaml': stringify({ services: { web: { image: 'web', command: `run ${command}` } } }) },
+    })));
 
   it('agree on overrides and extends', () =>
     check(fc.tuple(service, service, service), ([base, own, later]) => {

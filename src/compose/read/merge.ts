@@ -34,8 +34,8 @@ function mergeEntries(base: Entries, later: Entries, key: string): Entries {
   const merged = new Map(base);
   for (const [name, tree] of later) {
     const earlier = merged.get(name);
-    // A variable without a value is a value of its own: it is taken from the environment.
-    const replaces = tree.value === null && (key === 'environment' || key === 'args');
+    // A name without a value is a value of its own: a variable is taken from the environment, and a label is empty.
+    const replaces = tree.value === null && ['environment', 'args', 'labels', 'annotations'].includes(key);
     merged.set(name, earlier && !replaces ? merge(earlier, tree, name) : tree);
   }
   return merged;

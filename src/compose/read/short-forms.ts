@@ -5,29 +5,40 @@ import { mappingAt, withEntries, type Tree } from './tree.js';
 
 export const MAX_PORTS = 1_000;
 
-/** Splits a command as Compose does: quotes and backslashes count, nothing is expanded, and a shell's operator ends it. */
+/**
+ * Splits a command as Compose does: quotes and backslashes count, nothing is expanded, and a shell's operator ends it. A command
+ * substitution is kept as it is written.
+ */
 export function commandWords(text: string, at: Place, warn: Warn): string[] {
   const words: string[] = [];
   let word: string | undefined;
   let mark = '';
+  /** What ends the command substitution that is open. */
+  let closer = '';
   let isEscaped = false;
+  let previous = '';
   for (const char of text) {
-    if (isEscaped) [word, isEscaped] = [(word ?? '') + (char === 'n' ? '\n' : char === 't' ? '\t' : char), false];
+    if (closer !== '') [word, closer] = [word + char, char === closer ? '' : closer];
+    else if (isEscaped) [word, isEscaped] = [(word ?? '') + (char === 'n' ? '\n' : char === 't' ? '\t' : char), false];
     else if (char === '\\' && mark !== "'") isEscaped = true;
     else if (char === mark) mark = '';
     else if (mark !== '') word += char;
     else if (char === '"' || char === "'") [word, mark] = [word ?? '', char];
+    else if (char === '`') [word, closer] = [(word ?? '') + char, char];
+    else if (char === '(' && previous === '$') [word, closer] = [word + char, ')'];
     else if (' \t\r\n'.includes(char)) {
       if (word !== undefined) words.push(word);
       word = undefined;
     } else if (';&|<>'.includes(char)) {
       warn(at, `the command ends before "${char}", as in Docker Compose; run it with sh -c to use a shell`);
       // The number of a file descriptor.
-      if (char === '>' && /^\d/.test(word ?? '')) word = undefined;
+      if (char === '>' && /^\d+$/.test(word ?? '')) word = undefined;
       break;
     } else word = (word ?? '') + char;
+    previous = char;
   }
-  if (mark !== '' || isEscaped) throw errorAt(at, 'the command has an unclosed quote or ends in a backslash');
+  if (mark !== '' || closer !== '' || isEscaped)
+    throw errorAt(at, 'the command has an unclosed quote or substitution, or ends in a backslash');
   return word === undefined ? words : [...words, word];
 }
 

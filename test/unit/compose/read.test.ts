@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { ownAnswer, read, type Sample } from './project.js';
-import { SAMPLES } from './samples.js';
+import { DIFFERENCES, SAMPLES } from './samples.js';
 
 const ANSWERS = JSON.parse(readFileSync(new URL('answers.json', import.meta.url), 'utf8'));
 
 describe('reading a Compose project', () => {
   for (const [name, sample] of Object.entries(SAMPLES)) {
     it(`agrees with Docker Compose on ${name}`, () => assert.deepEqual(ownAnswer(sample), ANSWERS[name]));
+  }
+
+  for (const [name, { sample, key, own }] of Object.entries(DIFFERENCES)) {
+    it(`unlike Docker Compose, ${name}`, () => assert.deepEqual(ownAnswer(sample).services.web[key], own));
   }
 
   const refuses = (files: Sample['files'], message: RegExp) =>

@@ -3,7 +3,73 @@ import type { Sample } from './project.js';
 
 const WITH_ENV_FILE = 'services: {web: {image: web, env_file: vars.env}}';
 
+interface Difference {
+  readonly sample: Sample;
+  /** Of the service `web`. */
+  readonly key: string;
+  readonly own: unknown;
+  readonly docker: unknown;
+}
+
+/** As listed in docs/compose.md. */
+export const DIFFERENCES: Readonly<Record<string, Difference>> = {
+  'takes the last of two mounts whose targets differ in a trailing slash': {
+    sample: {
+      files: {
+        'compose.yaml': 'services: {web: {image: web, volumes: ["/x:/c/"]}}',
+        'compose.override.yaml': 'services: {web: {volumes: ["/x:/c/", /c]}}',
+      },
+    },
+    key: 'volumes',
+    own: ['volume  /c false'],
+    docker: ['bind /x /c false'],
+  },
+  'takes the last of two values of a label': {
+    sample: {
+      files: {
+        'compose.yaml': 'services: {web: {image: web, labels: [a=1]}}',
+        'compose.override.yaml': 'services: {web: {labels: [a=2, a=1]}}',
+      },
+    },
+    key: 'labels',
+    own: { a: '1' },
+    docker: { a: '2' },
+  },
+  'counts each of two opening braces in a default': {
+    sample: {
+      env: { SET: 'value' },
+      files: { 'compose.yaml': 'services: {web: {image: web, user: "${SET:-{{a}}}"}}' },
+    },
+    key: 'user',
+    own: 'value',
+    docker: 'value}',
+  },
+  'reads a name without a value on a last line that has no line break': {
+    sample: { env: { SET: 'value' }, files: { 'compose.yaml': WITH_ENV_FILE, 'vars.env': 'SET' } },
+    key: 'environment',
+    own: { SET: 'value' },
+    docker: { '': 'SET' },
+  },
+  'reads CRLF in a quoted value as a line feed': {
+    sample: { files: { 'compose.yaml': WITH_ENV_FILE, 'vars.env': 'A="a\r\nb"' } },
+    key: 'environment',
+    own: { A: 'a\nb' },
+    docker: { A: 'a\r\nb' },
+  },
+};
+
 export const SAMPLES: Readonly<Record<string, Sample>> = {
+  'command substitutions, and labels without a value': {
+    files: {
+      'compose.yaml': `services:
+  web:
+    image: web
+    command: echo $$(date "+%H; %M") \`id "-u"\` 1a>out
+    labels: {a: x}
+`,
+      'compose.override.yaml': 'services: {web: {labels: [a]}}',
+    },
+  },
   interpolation: {
     env: { SET: 'shell', EMPTY: '', BOTH: 'from shell' },
     files: {
