@@ -10,9 +10,15 @@ export interface Place {
 export const located = ({ file, line }: Place, text: string): string =>
   `${line > 0 ? `${file}:${line}` : file}: ${text}`;
 
-/** The message has one line for each problem. */
 export class ComposeError extends Error {
   readonly code = 'ERR_COMPOSE';
+  /** They quote the user's text, so one may contain line breaks and other control characters. */
+  readonly problems: readonly string[];
+
+  constructor(...problems: readonly string[]) {
+    super(problems.join('\n'));
+    this.problems = problems;
+  }
 }
 
 export const errorAt = (at: Place, text: string): ComposeError => new ComposeError(located(at, text));

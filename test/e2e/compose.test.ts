@@ -7,7 +7,7 @@ import { eventually } from './harness/wait.js';
 const compose = (store: string, extra = '') => `name: shop
 services:
   ${store}:
-    build: .
+    build: {context: ., args: {OWNER: '70:71'}}
     user: keeper
     command: httpd -f -p 7000 -h /data
     volumes: [data:/data]
@@ -57,7 +57,7 @@ describe('a Compose project', function () {
       'site/index.html': 'one\n',
       'data/seed': 'from the image\n',
       passwd: 'root:x:0:0::/:/bin/sh\nkeeper:x:70:71::/:/bin/sh\n',
-      Dockerfile: 'FROM busybox:skein\nCOPY passwd /etc/passwd\nCOPY --chown=70:71 data /data\n',
+      Dockerfile: 'FROM busybox:skein\nCOPY passwd /etc/passwd\nARG OWNER\nCOPY --chown=$OWNER data /data\n',
     });
     const { stdout } = await project.must(...up);
     assert.match(stdout, /web: waiting for my_store\n[^]*setup: completed\n[^]*web: 8080\/TCP at \d/);

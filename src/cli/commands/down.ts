@@ -8,6 +8,7 @@ import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
+import { printable } from '../printers/printable.js';
 
 interface Flags extends ProjectFlags {
   readonly volumes?: true;
@@ -32,7 +33,7 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
   const client = new ProjectClient((await connect(flags, context)).client, context.clock, name, namespace);
   const objects = await client.objects();
   if (objects.length === 0) {
-    context.stderr.write(`The namespace ${namespace} has nothing of the project ${name}.\n`);
+    context.stderr.write(`The namespace ${namespace} has nothing of the project ${printable(name)}.\n`);
     return;
   }
   const claims = objects.filter(isClaim);

@@ -3,7 +3,9 @@ import { Option, type Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Service } from '../../api/types/core-v1.js';
+import { systemRandom } from '../../base/random.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
+import { dataNames } from '../../compose/translate/data-names.js';
 import { objectName } from '../../compose/translate/names.js';
 import { objectsOf, translate, type TranslateOptions, type Translation } from '../../compose/translate/translate.js';
 import { changesText, planChanges, serviceOf, templateOf } from '../compose/changes.js';
@@ -24,6 +26,7 @@ import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, describeFailure, SilentExit, UsageError } from '../failure.js';
 import { jsonText, yamlText } from '../printers/documents.js';
+import { printable } from '../printers/printable.js';
 
 interface Flags extends ProjectFlags {
   readonly dryRun?: 'client' | 'server';
@@ -78,8 +81,10 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const draft = translated({ claims });
   const hasNamespace = await client.hasNamespace();
   const disabled = new Set(Array.from(project.disabled.keys(), objectName));
+  const deployable = (images: ReadonlyMap<string, string>, live: readonly KubeObject[]) =>
+    translated({ claims, images, dataNames: dataNames(live, systemRandom) });
   if (flags.dryRun) {
-    const translation = translated({ claims, images: deployedImages(draft, before) });
+    const translation = deployable(deployedImages(draft, before), before);
     const changes = await planChanges(client, translation, before, {
       disabled,
       scratch: hasNamespace ? namespace : 'default',
@@ -91,18 +96,16 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   await checkDevices(client, draft);
   if (!hasNamespace) await client.createNamespace();
   const { buildImages } = await import('../compose/images.js');
-  const translation = translated({
-    claims,
-    images: await buildImages(draft.builds, http.connection, namespace, context),
-  });
+  const images = await buildImages(draft.builds, http.connection, namespace, context);
   // Builds take minutes.
   const existing = await client.objects();
+  const translation = deployable(images, existing);
   const changes = await planChanges(client, translation, existing, { disabled, scratch: namespace });
   context.stdout.write(changesText(changes, existing));
   await rollOut(client, { translation, changes, existing, timeoutMs }, flags, context);
   await client.remove(changes.obsolete, timeoutMs);
   context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
-  for (const line of addressesOf(translation, await client.running())) context.stdout.write(`    ${line}\n`);
+  for (const line of addressesOf(translation, await client.running())) context.stdout.write(`    ${printable(line)}\n`);
 }
 
 /** A dry run builds nothing, so it assumes that the built images are those that run. */
@@ -121,7 +124,7 @@ async function checkDevices(client: ProjectClient, { services }: Translation): P
   for (const { name, devices } of services) {
     for (const [resource, advice] of devices) {
       if (nodes?.every(({ status }) => !Number(status?.allocatable?.[resource]))) {
-        throw new CliError(`${name} needs the device ${resource}, which no node offers: ${advice}`);
+        throw new CliError(printable(`${name} needs the device ${resource}, which no node offers: ${advice}`));
       }
     }
   }

@@ -3,14 +3,22 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { parseRepository } from '../../api/registry/names.js';
 import type { HttpConnection } from '../../client/http-connection.js';
-import type { Build } from '../../compose/translate/builds.js';
+import { invocationOf, type Build } from '../../compose/translate/builds.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { pushImage } from '../images/push.js';
+import { printable } from '../printers/printable.js';
 
-async function dockerBuild({ service, args, input, env }: Build, context: CliContext): Promise<void> {
-  const docker = spawn('docker', ['build', ...args], { env: { ...context.env, ...env } });
+async function dockerBuild(build: Build, context: CliContext): Promise<void> {
+  const { service, input } = build;
+  const { args, env, exposed } = invocationOf(build, context.env);
+  if (exposed.length > 0) {
+    context.stderr.write(
+      `Warning: ${service}: other users of this machine can see these build arguments on Docker's command line: ${printable(exposed.join(', '))}\n`,
+    );
+  }
+  const docker = spawn('docker', args, { env });
   await once(docker, 'spawn').catch((cause: unknown) => {
     throw new CliError(`${service} has build, which needs Docker on this machine: ${systemText(cause)}`, 1, { cause });
   });

@@ -6,8 +6,9 @@ import * as resources from '../../api/resource.js';
 import type { Event, Node, Pod } from '../../api/types/core-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
-import { objectName, PROJECT_LABEL } from '../../compose/translate/names.js';
+import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../../compose/translate/names.js';
 import { CliError } from '../failure.js';
+import { printable } from '../printers/printable.js';
 
 const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
@@ -41,16 +42,27 @@ export class ProjectClient {
   constructor(
     private readonly client: HttpClient,
     private readonly clock: Clock,
-    project: string,
+    private readonly project: string,
     readonly namespace: string,
   ) {
     this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
   }
 
-  /** In an order in which they can be deleted. */
+  /** In an order in which they can be deleted. Throws if another project in the namespace has the same label. */
   async objects(kinds = KINDS): Promise<KubeObject[]> {
     const lists = await Promise.all(kinds.map((kind) => this.list<KubeObject>(kind)));
-    return lists.flat().filter(({ metadata }) => !metadata.ownerReferences?.length);
+    const objects = lists.flat().filter(({ metadata }) => !metadata.ownerReferences?.length);
+    for (const { metadata } of objects) {
+      const owner = metadata.annotations?.[PROJECT_ANNOTATION] ?? this.project;
+      if (owner === this.project) continue;
+      throw new CliError(
+        printable(
+          `the namespace ${this.namespace} has the project ${owner}, whose objects have the same names as those of ${this.project}; ` +
+            'choose another name with -p or another namespace with -n',
+        ),
+      );
+    }
+    return objects;
   }
 
   /** The objects whose status changes during a rollout. */

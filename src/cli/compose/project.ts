@@ -8,7 +8,7 @@ import { readProject, type Project } from '../../compose/read/project.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { CliError, UsageError } from '../failure.js';
+import { CliError, systemText, UsageError } from '../failure.js';
 import { printable } from '../printers/printable.js';
 
 export interface ProjectFlags extends ConnectionFlags {
@@ -80,8 +80,9 @@ export function explained<T>(work: () => T): T {
   try {
     return work();
   } catch (cause) {
-    if (!(cause instanceof ComposeError)) throw cause;
-    throw new CliError(cause.message.split('\n').map(printable).join('\nerror: '), 1, { cause });
+    // The error of a file operation names a path from the project.
+    const problems = cause instanceof ComposeError ? cause.problems : [systemText(cause)];
+    throw new CliError(problems.map(printable).join('\nerror: '), 1, { cause });
   }
 }
 
@@ -102,7 +103,7 @@ export function loadProject(flags: ProjectFlags, { env, homeDir }: CliContext, w
 
 export function namespaceOf({ namespace }: ProjectFlags, project: string): string {
   if (namespace !== undefined && dns1123Label(namespace).length > 0)
-    throw new UsageError(`"${namespace}" is not a valid namespace`);
+    throw new UsageError(`"${printable(namespace)}" is not a valid namespace`);
   if (namespace === undefined && objectName(project).startsWith('kube-')) {
     throw new UsageError("namespaces that begin with kube- are the cluster's own; choose another with -n or -p");
   }

@@ -10,6 +10,8 @@ export interface Build {
   readonly tag: string;
   /** After `docker build`. */
   readonly args: readonly string[];
+  /** `build.args`, which are often credentials: see {@link invocationOf}. */
+  readonly variables: ReadonlyMap<string, string>;
   /** `dockerfile_inline`, for standard input. */
   readonly input: string | undefined;
   /** Secrets that the build reads from its environment. */
@@ -41,7 +43,12 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
   if (platforms.length > 1)
     build.get('platforms').warn('only one platform is built: that of the service, else of your Docker');
   pass('platform', service.get('platform').text() ?? (platforms.length === 1 ? platforms[0] : undefined));
-  pass('build-arg', ...pairs('args'));
+  const variables = new Map(
+    build
+      .get('args')
+      .entries()
+      .flatMap(([name, value]) => (value.isSet ? [[name, value.text() ?? ''] as const] : [])),
+  );
   pass('label', ...pairs('labels'));
   for (const [, other] of build.get('additional_contexts').entries()) {
     if (other.required().startsWith('service:')) throw other.error("another service's image cannot be a context");
@@ -67,5 +74,40 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
       [`id=${item.get('target').text() ?? source}`, from].map((part) => `"${part.replaceAll('"', '""')}"`).join(),
     );
   }
-  return { service: key, tag, args: [...args, '--', directory], input, env };
+  return { service: key, tag, args: [...args, '--', directory], variables, input, env };
+}
+
+/** Variables that change what Docker's client does, or the programs that it starts: plugins, credential helpers, ssh and git. */
+const CLIENT_SETTINGS = [
+  /^(?:PATH|HOME|TMPDIR|PWD|ENV|BASH_ENV|IFS|SHELLOPTS|BASHOPTS|PS4|NODE_OPTIONS|PYTHONPATH|PYTHONHOME)$/,
+  /^(?:GODEBUG|GOGC|GOMAXPROCS|GOMEMLIMIT|GOTRACEBACK)$/,
+  /^(?:LD|DYLD|DOCKER|BUILDX|BUILDKIT|SSH|SSL|XDG|DBUS|OTEL|SKEIN_BUILD)_/,
+  /^GIT_(?:SSH|SSL|CONFIG|EXEC|DIR|WORK|ASKPASS|PROXY|TRACE|TEMPLATE|ALLOW)/,
+  /^(?:HTTP|HTTPS|ALL|NO)_PROXY$/i,
+];
+/** None of those settings is named like this. */
+const CREDENTIAL = /_(?:TOKEN|PASSWORD|SECRET|PRIVATE_KEY)$/;
+
+const fitsEnvironment = (name: string) =>
+  /^[A-Za-z_]\w*$/.test(name) && (CREDENTIAL.test(name) || !CLIENT_SETTINGS.some((pattern) => pattern.test(name)));
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface Invocation {
+  /** After `docker`. */
+  readonly args: readonly string[];
+  readonly env: Environment;
+  /** The build arguments whose values are in `args`. */
+  readonly exposed: readonly string[];
+}
+
+/** Every user of a machine can read a command line, so a build argument is only named there, and Docker takes it from its environment. */
+export function invocationOf({ args, variables, env }: Build, shell: Environment): Invocation {
+  const hidden = new Map([...variables].filter(([name, value]) => fitsEnvironment(name) || shell[name] === value));
+  const flags = Array.from(variables, ([name, value]) => `--build-arg=${hidden.has(name) ? name : `${name}=${value}`}`);
+  return {
+    args: ['build', ...flags, ...args],
+    env: { ...shell, ...Object.fromEntries(hidden), ...env },
+    exposed: [...variables.keys()].filter((name) => !hidden.has(name)),
+  };
 }

@@ -1,6 +1,7 @@
 /** The PersistentVolumeClaims of a project, collected while its services are translated. */
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { sizeText, type Field } from './field.js';
+import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from './names.js';
 
 export const DEFAULT_STORAGE_CLASS = 'skein-replicated';
 /** Pods that share a ReadWriteOnce volume of these classes are scheduled onto one node, in every release. */
@@ -40,17 +41,14 @@ export class Claims {
   }
 
   /** `overlapping` has the services that can have several pods at once. */
-  objects(
-    namespace: string,
-    labels: Record<string, string>,
-    overlapping: ReadonlySet<string>,
-  ): PersistentVolumeClaim[] {
+  objects(namespace: string, project: string, overlapping: ReadonlySet<string>): PersistentVolumeClaim[] {
+    const [labels, annotations] = [{ [PROJECT_LABEL]: objectName(project) }, { [PROJECT_ANNOTATION]: project }];
     const isShared = (services: ReadonlySet<string>) =>
       services.size > 1 || [...services].some((one) => overlapping.has(one));
     return Array.from(this.claims, ([name, { bytes, storageClass, services }]) => ({
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
-      metadata: { name, namespace, labels },
+      metadata: { name, namespace, labels, annotations },
       spec: {
         accessModes: [isShared(services) && !KEEPS_PODS_TOGETHER.has(storageClass) ? 'ReadWriteMany' : 'ReadWriteOnce'],
         storageClassName: storageClass,

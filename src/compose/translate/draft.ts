@@ -4,8 +4,9 @@ import type { ConfigMap, Container, PodSpec, Secret } from '../../api/types/core
 import type { Files } from '../files.js';
 import type { Project } from '../read/project.js';
 import type { Claims } from './claims.js';
+import type { Data, DataNames } from './data-names.js';
 import type { Field } from './field.js';
-import { objectName, PROJECT_LABEL, SERVICE_LABEL, shortHash } from './names.js';
+import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from './names.js';
 
 export interface Context {
   readonly project: Project;
@@ -13,6 +14,7 @@ export interface Context {
   readonly files: Files;
   readonly namespace: string;
   readonly claims: Claims;
+  readonly dataNames: DataNames | undefined;
   /** Bytes of project files that may still be put into objects. */
   readonly room: { bytes: number };
 }
@@ -29,6 +31,7 @@ export class Draft {
   isExclusive = false;
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices = new Map<string, string>();
+  private numbered = 0;
 
   constructor(
     readonly key: string,
@@ -43,12 +46,12 @@ export class Draft {
   }
 
   metadata(name = this.name, annotations: Record<string, string> = {}) {
-    const { namespace } = this.context;
+    const { namespace, project } = this.context;
     return {
       name,
       namespace,
       labels: { ...this.labels },
-      ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
+      annotations: { ...annotations, [PROJECT_ANNOTATION]: project.name },
     };
   }
 
@@ -56,18 +59,17 @@ export class Draft {
     this.objects.push(object);
   }
 
-  /**
-   * Adds a ConfigMap or Secret that is named after its content, and returns the name. New content therefore replaces the pods, and the old
-   * pods, which a rollback returns to, keep theirs.
-   */
-  addData(kind: 'ConfigMap' | 'Secret', purpose: string, content: Pick<ConfigMap, 'data' | 'binaryData'>): string {
-    const name = `${this.name}-${purpose}-${shortHash([this.labels, content])}`;
+  /** Adds a ConfigMap or Secret, and returns its name. */
+  addData(kind: 'ConfigMap' | 'Secret', purpose: string, content: Data): string {
+    const { dataNames } = this.context;
+    const prefix = `${this.name}-${purpose}`;
+    const name = dataNames?.(kind, prefix, content) ?? `${prefix}-${++this.numbered}`;
     if (!this.objects.some((one) => one.kind === kind && one.metadata.name === name)) {
       this.add<ConfigMap | Secret>({
         apiVersion: 'v1',
         kind,
         metadata: this.metadata(name),
-        immutable: true,
+        ...(dataNames ? { immutable: true } : {}),
         ...content,
       });
     }

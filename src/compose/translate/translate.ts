@@ -1,5 +1,5 @@
 /**
- * A Compose project as Kubernetes objects. Pure: the same files give the same objects. Every key is translated, or named with its line in
+ * A Compose project as Kubernetes objects. Pure: the same files and options give the same objects. Every key is translated, or named with its line in
  * a warning or an error.
  */
 import type { KubeObject } from '../../api/object.js';
@@ -7,15 +7,17 @@ import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Files } from '../files.js';
 import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
 import type { Project } from '../read/project.js';
+import { child, entriesOf, textAt, type Tree } from '../read/tree.js';
 import { buildOf, type Build } from './builds.js';
 import { Claims, DEFAULT_STORAGE_CLASS } from './claims.js';
 import { addEnvironment, addProbes, addProgram } from './container.js';
+import type { DataNames } from './data-names.js';
 import { dependenciesOf, startOrder, type Dependency } from './dependencies.js';
 import { Draft, type Context } from './draft.js';
 import { Field } from './field.js';
 import { reportLeftovers } from './leftovers.js';
 import { addMounts } from './mounts.js';
-import { objectName, PROJECT_LABEL } from './names.js';
+import { objectName } from './names.js';
 import { addNames, addPolicies, linkedNames, membershipOf } from './networks.js';
 import { addPorts } from './ports.js';
 import { addPrivileges, addResources } from './privileges.js';
@@ -32,6 +34,8 @@ export interface TranslateOptions {
   readonly images?: ReadonlyMap<string, string> | undefined;
   /** Claims that the project already has in the cluster. */
   readonly claims?: ReadonlySet<string> | undefined;
+  /** Without it, ConfigMaps and Secrets are numbered, and mutable. */
+  readonly dataNames?: DataNames | undefined;
 }
 
 export interface ServicePlan {
@@ -87,7 +91,7 @@ function forAll<T>(services: readonly [string, Field][], work: (key: string, ser
       results.set(key, work(key, service));
     } catch (error) {
       if (!(error instanceof ComposeError)) throw error;
-      errors.push(error.message);
+      errors.push(...error.problems);
     }
   }
   refuse(errors);
@@ -97,10 +101,32 @@ function forAll<T>(services: readonly [string, Field][], work: (key: string, ser
 function refuse(errors: readonly string[]): void {
   const distinct = [...new Set(errors)];
   const more = distinct.length > MAX_ERRORS ? [`and ${distinct.length - MAX_ERRORS} more`] : [];
-  if (distinct.length > 0) throw new ComposeError([...distinct.slice(0, MAX_ERRORS), ...more].join('\n'));
+  if (distinct.length > 0) throw new ComposeError(...distinct.slice(0, MAX_ERRORS), ...more);
 }
 
-/** `my_db` and `my-db` have the same object name, and two services may ask for the same alias. */
+/** `my_db` and `my-db` have the same object name. Those of other profiles count too: they may be deployed by another run. */
+function refuseTwins({ model, disabled }: Project): void {
+  const check = (what: string, named: readonly (readonly [string, Tree])[]) => {
+    const firsts = new Map<string, string>();
+    for (const [name, { at }] of named) {
+      const first = firsts.get(objectName(name)) ?? name;
+      if (first !== name)
+        throw errorAt(
+          at,
+          `the ${what} ${quote(first)} and ${quote(name)} would both be named ${objectName(name)}; rename one`,
+        );
+      firsts.set(objectName(name), name);
+    }
+  };
+  const section = (key: string) => [...entriesOf(child(model, key), key)];
+  check('services', [...section('services'), ...disabled]);
+  check(
+    'volumes',
+    section('volumes').map(([key, volume]) => [textAt(volume, 'name') || key, volume]),
+  );
+}
+
+/** The name of one service's object may be that of another's, and two services may ask for the same alias. */
 function checkNames(services: readonly { draft: Draft; aliases: readonly string[] }[]): void {
   const owners = new Map<string, string>();
   for (const { draft, aliases } of services) {
@@ -124,9 +150,9 @@ function skipUnused(root: Field): void {
 
 export function translate(project: Project, files: Files, options: TranslateOptions, warn: Warn): Translation {
   const root = new Field(project.model, [], warn);
-  const { namespace } = options;
+  const { namespace, dataNames } = options;
   const claims = new Claims(options.storageClass ?? DEFAULT_STORAGE_CLASS, options.claims ?? new Set());
-  const context: Context = { project, root, files, namespace, claims, room: { bytes: MAX_PROJECT_BYTES } };
+  const context: Context = { project, root, files, namespace, claims, dataNames, room: { bytes: MAX_PROJECT_BYTES } };
   const services = root.get('services').entries();
   if (services.length + project.disabled.size > MAX_SERVICES)
     throw root.get('services').error(`there are more than ${MAX_SERVICES}`);
@@ -135,6 +161,7 @@ export function translate(project: Project, files: Files, options: TranslateOpti
       root.at,
       project.disabled.size > 0 ? 'no service is enabled; choose a --profile' : 'it has no services',
     );
+  refuseTwins(project);
   root.get('name').text();
   root.get('version').text();
 
@@ -170,7 +197,7 @@ export function translate(project: Project, files: Files, options: TranslateOpti
 
   const overlapping = new Set(all.filter(({ overlaps }) => overlaps).map(({ draft }) => draft.key));
   return {
-    claims: claims.objects(namespace, { [PROJECT_LABEL]: objectName(project.name) }, overlapping),
+    claims: claims.objects(namespace, project.name, overlapping),
     services: all.map(({ draft, object, mayFinish, mustFinish, unhealthySeconds, urls }) => ({
       name: draft.key,
       workload: object,

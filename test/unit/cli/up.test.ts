@@ -19,8 +19,8 @@ describe('skein up on an API server', function () {
       join(dir, 'admin.kubeconfig'),
       `${servers}\ncontexts: [{name: x, context: {cluster: c}}]\ncurrent-context: x\n`,
     );
-    const web = '{image: "web:$TAG", environment: [TAG], ports: ["80$TAG:80"]}';
-    writeFileSync(join(dir, 'compose.yaml'), `services: {web: ${web}}`);
+    const web = '{image: "web:$TAG", environment: [TAG, EMPTY=], ports: ["80$TAG:80"], configs: [text]}';
+    writeFileSync(join(dir, 'compose.yaml'), `services: {web: ${web}}\nconfigs: {text: {content: é}}`);
   });
   after(async () => {
     await cluster.stop();
@@ -28,13 +28,10 @@ describe('skein up on an API server', function () {
   });
   const cli = (line: string, tag = '1') =>
     skein([...line.split(' '), '--project-directory', dir], { env: { SKEIN_DATA_DIR: dir, TAG: tag } });
-  const state = () =>
+  const state = (namespace = 'shop') =>
     Promise.all(
       [DEPLOYMENTS, SERVICES, SECRETS].map(async (kind) =>
-        (await cluster.client.list(kind, { namespace: 'shop' })).items.map(({ metadata, spec }) => [
-          metadata.name,
-          spec,
-        ]),
+        (await cluster.client.list(kind, { namespace })).items.map(({ metadata, spec }) => [metadata.name, spec]),
       ),
     );
 
@@ -62,5 +59,31 @@ describe('skein up on an API server', function () {
     );
     assert.match((await cli('down -p other -n shop --volumes')).err, /has nothing of the project other/);
     assert.deepEqual(await state(), before);
+  });
+
+  it('refuses a project whose objects have the same names as those of another', async () => {
+    await cli('up -p my_app --timeout 1ms');
+    const before = await state('my-app');
+    for (const line of ['up -p my-app', 'up -p my-app --dry-run=server', 'down -p my-app --volumes']) {
+      const { code, err } = await cli(line, '2');
+      assert.equal(code, 1);
+      assert.match(err, /^error: the namespace my-app has the project my_app, whose objects have the same names/);
+    }
+    assert.deepEqual(await state('my-app'), before);
+    assert.equal((await cli('up -p my_app --dry-run=server')).out, 'No changes.\n');
+  });
+
+  it("shows each problem on one line, whatever the user's text contains", async () => {
+    const errorsOf = async (services: object) => {
+      writeFileSync(join(dir, 'odd.yaml'), JSON.stringify({ services }));
+      return (await cli(`up -p shop --dry-run -f ${join(dir, 'odd.yaml')}`)).err.trimEnd().split('\n');
+    };
+    const errors = await errorsOf({ 'a\nb': { image: 'a' }, 'c\x1b': { image: 'a' } });
+    assert.deepEqual(
+      errors.map((line) => /^error: \S+ (services\S+): a service name/.exec(line)?.[1]),
+      ['services.a\\nb', 'services.c\\x1b'],
+    );
+    for (const web of [{ 'x\ny': 1 }, { env_file: 'x\ny' }, { user: '${UNSET:?x\ny}' }, { depends_on: ['x\ny'] }])
+      assert.match((await errorsOf({ web: { image: 'a', ...web } })).join('\n'), /^error: .*x\\ny.*$/);
   });
 });

@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict';
+import { seededRandom } from '../../../src/base/random.js';
+import { invocationOf } from '../../../src/compose/translate/builds.js';
+import { dataNames } from '../../../src/compose/translate/data-names.js';
+import type { TranslateOptions } from '../../../src/compose/translate/translate.js';
 import { expand } from '../../../src/node/kubelet/environment.js';
 import { translated, type Json } from './project.js';
 
@@ -23,7 +27,6 @@ describe('translating a Compose project', () => {
     );
     refuses(web('volumes: [data:/data]'), /"data" is not defined in the top-level volumes/);
     refuses(web('depends_on: [web]'), /depends_on forms a cycle: web -> web/);
-    refuses('services: {a_b: {image: a}, a-b: {image: a}}', /would share service\/a-b/);
     assert.deepEqual(translated(web('x-mine: 1', 'logging: {driver: none}')).warnings, [
       'compose.yaml:5: services.web.logging: has no effect: the node keeps and rotates logs',
     ]);
@@ -39,13 +42,50 @@ describe('translating a Compose project', () => {
     );
   });
 
-  it('names variables and files after their content', () => {
-    const names = (value: string, text: string) =>
-      translated(web(`environment: [A=${value}]`, 'volumes: [./a.conf:/a.conf:ro]'), { 'a.conf': text }).objects.map(
-        (one) => one.metadata.name,
-      );
-    assert.deepEqual(names('1', 'x'), names('1', 'x'));
-    assert.equal(new Set([...names('1', 'x'), ...names('2', 'y')]).size, 5);
+  describe('the names of variables and files', () => {
+    const objects = (value: string, text: string, options: Partial<TranslateOptions> = {}) =>
+      translated(web(`environment: [A=${value}]`, 'volumes: [./a.conf:/a.conf:ro]'), { 'a.conf': text }, options)
+        .objects;
+    const after = (live: Json[], seed: number) => ({ dataNames: dataNames(live, seededRandom(seed)) });
+    const withoutData = (all: Json[]) => all.map((one) => ({ ...one, data: undefined }));
+
+    it('tell nothing of their content, and neither does any other object', () => {
+      assert.deepEqual(withoutData(objects('1', 'x')), withoutData(objects('2', 'y')));
+      assert.deepEqual(withoutData(objects('1', 'x', after([], 1))), withoutData(objects('2', 'y', after([], 1))));
+    });
+
+    it('change exactly when the content does', () => {
+      const live = objects('1', 'x', after([], 1));
+      const renamed = (value: string, text: string) =>
+        objects(value, text, after(live, 2))
+          .filter((one, index) => one.metadata.name !== live[index].metadata.name)
+          .map(({ kind }) => kind);
+      assert.deepEqual(objects('1', 'x', after(live, 2)), live);
+      assert.deepEqual([renamed('2', 'x'), renamed('1', 'y')], [['Secret'], ['ConfigMap']]);
+    });
+  });
+
+  it('refuses services and volumes whose objects would have the same name, also across profiles', () => {
+    const twins = /^compose.yaml:1: the services "a_b" and "a-b" would both be named a-b; rename one$/;
+    refuses('services: {a_b: {image: a}, a-b: {image: a}}', twins);
+    refuses('services: {a_b: {image: a}, a-b: {image: a, profiles: [other]}}', twins);
+    refuses(`${web('volumes: [a_b:/a]')}volumes: {a_b: , old: {name: a-b}}`, /the volumes "a_b" and "a-b" would both/);
+  });
+
+  it("keeps build arguments off Docker's command line, unless they would change how Docker runs", () => {
+    const args =
+      '{TOKEN: one, SSH_PRIVATE_KEY: two, https_proxy: three, PATH: /opt, DOCKER_HOST: other, a.b: c, UNSET: }';
+    const [build] = translated(web(`build: {args: ${args}}`)).translation.builds;
+    const shell = { PATH: '/bin', TOKEN: 'old', https_proxy: 'three' };
+    const invocation = invocationOf(build!, shell);
+    assert.deepEqual(
+      invocation.args
+        .filter((word) => word.startsWith('--build-arg='))
+        .map((word) => word.slice('--build-arg='.length)),
+      ['TOKEN', 'SSH_PRIVATE_KEY', 'https_proxy', 'PATH=/opt', 'DOCKER_HOST=other', 'a.b=c'],
+    );
+    assert.deepEqual(invocation.env, { ...shell, TOKEN: 'one', SSH_PRIVATE_KEY: 'two' });
+    assert.deepEqual(invocation.exposed, ['PATH', 'DOCKER_HOST', 'a.b']);
   });
 
   it('never runs two versions of a service that writes to a volume, unless told to', () => {
@@ -88,7 +128,7 @@ describe('translating a Compose project', () => {
 
   it('publishes a host name with a certificate', () => {
     const [{ metadata, spec }] = translated(web('expose: [3000]', 'x-skein: {host: shop.example.com}')).all('Ingress');
-    assert.deepEqual(metadata.annotations, { 'kubernetes.io/tls-acme': 'true' });
+    assert.equal(metadata.annotations['kubernetes.io/tls-acme'], 'true');
     assert.deepEqual(spec.tls, [{ hosts: ['shop.example.com'], secretName: 'web-tls' }]);
     assert.deepEqual(spec.rules[0].http.paths[0].backend.service, { name: 'web', port: { number: 3000 } });
   });
