@@ -22,7 +22,8 @@ export interface BackupServer {
 
 /** Resolves with the port that it took. */
 async function serve(rclone: string, args: readonly string[]): Promise<{ port: string; stop: () => Promise<void> }> {
-  const child: ChildProcess = spawn(rclone, ['serve', ...args, '--config=/dev/null', '--dir-cache-time=0s'], {
+  // Not --dir-cache-time=0s: rclone then expires each directory in a busy loop, and soon takes minutes to answer.
+  const child: ChildProcess = spawn(rclone, ['serve', ...args, '--config=/dev/null'], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   const ended = once(child, 'exit');
