@@ -6,8 +6,8 @@ import type { DnsZone } from './zone.js';
 
 export interface DnsNetwork {
   zone(provider: DnsProvider): Promise<DnsZone>;
-  /** Whether every name server of the zone that answers has these TXT values; undefined if none answers. */
-  isPublished(provider: DnsProvider, name: string, values: readonly string[]): Promise<boolean | undefined>;
+  /** Whether every name server of the zone that answers has these TXT values. Rejects if none is found or answers. */
+  isPublished(provider: DnsProvider, name: string, values: readonly string[]): Promise<boolean>;
 }
 
 export const dnsNetwork = (deps: { readonly clock: Clock; readonly random: Random }): DnsNetwork => ({

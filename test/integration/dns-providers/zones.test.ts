@@ -85,6 +85,16 @@ describe('a zone that takes RFC 2136 updates', function () {
     assert.deepEqual(await names.resolve('_p.example.com', 'TXT'), ['p']);
   });
 
+  it('says why no name server can be asked for a record', async () => {
+    const server = createServer((socket) => socket.resume().end()).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const nameServers = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const asked = network().isPublished(providerOf({ ...names.secretData('*'), nameServers }), '_p.example.com', ['p']);
+    await assert
+      .rejects(asked, { code: 'ERR_DNS_PROVIDER', message: /^no name server of example.com answers: \w/ })
+      .finally(() => server.close());
+  });
+
   it('says what is wrong with the key, the zone or the clock', async () => {
     const failing = async (data: object, clock?: Clock) =>
       (await zoneOf({ ...names.secretData('*'), ...data }, clock)).apply(update);

@@ -6,6 +6,8 @@ import type { DnsProvider } from '../../../../dns-providers/settings.js';
 
 /** After this the ACME server is asked anyway: the name servers that it sees may be others than ours. */
 const PROPAGATION_MS = 180_000;
+/** The same, while no name server can be asked: long enough for most providers to publish a record. */
+const UNCHECKED_MS = 30_000;
 const POLL_MS = 1_000;
 
 export interface DnsChallenges {
@@ -30,6 +32,24 @@ export function dnsChallenges(
   const records: ChallengeRecord[] = [];
   const change = async (action: 'add' | 'remove', { provider, name, values }: ChallengeRecord) =>
     (await network.zone(provider)).apply([{ action, name, type: 'TXT', values }]);
+
+  async function awaitRecord({ provider, name, values }: ChallengeRecord, sinceMs: number): Promise<void> {
+    let [hasAnswered, hasFailed] = [false, false];
+    while (clock.monotonicMs() - sinceMs < PROPAGATION_MS) {
+      try {
+        if (await network.isPublished(provider, name, values)) return;
+        hasAnswered = true;
+      } catch (error) {
+        if (!hasFailed) log.warn('could not check a DNS-01 record', { name, error: errorText(error) });
+        hasFailed = true;
+        // A name server that has said it lacks the record is worth waiting for.
+        if (!hasAnswered && clock.monotonicMs() - sinceMs >= UNCHECKED_MS) return;
+      }
+      await clock.sleep(POLL_MS, signal);
+    }
+    log.warn('a DNS-01 record was not seen on all name servers in time', { name });
+  }
+
   return {
     async publish(answers) {
       for (const [host, provider] of providers) {
@@ -39,12 +59,8 @@ export function dnsChallenges(
         records.push(record);
         await change('add', record);
       }
-      const until = clock.monotonicMs() + PROPAGATION_MS;
-      for (const { provider, name, values } of records) {
-        while (clock.monotonicMs() < until && (await network.isPublished(provider, name, values)) !== true) {
-          await clock.sleep(POLL_MS, signal);
-        }
-      }
+      const sinceMs = clock.monotonicMs();
+      for (const record of records) await awaitRecord(record, sinceMs);
     },
     async clear() {
       for (const record of records) {
