@@ -43,5 +43,10 @@ export function backupMetrics(store: ObjectReader, nowMs: number): string {
       'Backups in a row that failed or were incomplete',
       ({ status }) => status?.lastRun?.failures ?? 0,
     ),
+    gauge(
+      'skein_backup_warnings',
+      'Claims whose command failed, or that were deleted, in a last backup that succeeded',
+      ({ status }) => status?.lastRun?.warnings ?? 0,
+    ),
   ].join('');
 }

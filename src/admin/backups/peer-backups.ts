@@ -76,7 +76,10 @@ export class PeerBackups implements BackupActions {
         const { objects, files } = await captureStore(deps.store, withKeys);
         return { objects, commit: (manifest) => repository.commit(manifest, files) };
       },
-      saveVolume: (name, job) => this.saveVolume(repository, { target, name, job }, signal),
+      saveVolume: async (name, job, overdue) => {
+        const either = AbortSignal.any([signal, overdue]);
+        return this.saveVolume(await this.repository(target, either, this.cache), { target, name, job }, either);
+      },
       saveImages: async (name, wanted) => {
         const { blobs } = await deps.registry();
         return repository.savePart(

@@ -29,11 +29,13 @@ export interface SavedVolume extends Part {
   readonly node: string;
 }
 
-/** Why a backup is incomplete. Without a namespace, it concerns all of them. */
+/** What went wrong in a backup. Without a namespace, it concerns all of them. */
 export interface Problem {
   readonly namespace?: string;
   readonly claim?: string;
   readonly message: string;
+  /** The namespace's own doing, with no existing volume left out. Every other problem makes the backup incomplete. */
+  readonly isWarning?: boolean;
 }
 
 export interface Manifest extends BackupName {
@@ -55,6 +57,8 @@ export interface StoredBackup extends BackupName {
   readonly manifest: string | undefined;
   readonly parts: readonly string[];
   readonly complete: boolean;
+  /** The namespaces that had a problem, if the backup has all of every other one. */
+  readonly affected: readonly string[];
 }
 
 /** `20261226-030000-x7k2p`, in UTC. */
@@ -76,10 +80,21 @@ export const partTags = (name: BackupName): string[] => [...nameTags(name), 'par
 
 export const partsOf = ({ volumes, images }: Manifest): Part[] => [...volumes, ...(images ? [images] : [])];
 
+const AFFECTED = 'affected=';
+/** Tags are one argument of restic, which Linux limits to 128 KiB. */
+const MAX_AFFECTED = 1_000;
+
+function affectedTags(problems: readonly Problem[]): string[] {
+  const namespaces = new Set(problems.map(({ namespace }) => namespace));
+  if (namespaces.has(undefined) || namespaces.size > MAX_AFFECTED) return [];
+  return Array.from(namespaces, (namespace) => AFFECTED + namespace);
+}
+
 export const manifestTags = (manifest: Manifest): string[] => [
   ...nameTags(manifest),
-  manifest.problems.length === 0 ? 'complete' : 'incomplete',
+  manifest.problems.every(({ isWarning }) => isWarning) ? 'complete' : 'incomplete',
   `parts=${partsOf(manifest).length}`,
+  ...affectedTags(manifest.problems),
 ];
 
 const valueOf = ({ tags }: ResticSnapshot, key: string) =>
@@ -98,8 +113,10 @@ export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] 
   const backups = [...groups.values()].map(({ name, members }) => {
     const last = members.find((member) => valueOf(member, 'parts') !== undefined);
     const parts = members.filter(({ tags }) => tags.includes('part')).map(({ id }) => id);
-    const complete = last?.tags.includes('complete') === true && parts.length >= Number(valueOf(last, 'parts'));
-    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, complete };
+    const claimed = last && parts.length >= Number(valueOf(last, 'parts')) ? last.tags : [];
+    const complete = claimed.includes('complete');
+    const affected = claimed.filter((tag) => tag.startsWith(AFFECTED)).map((tag) => tag.slice(AFFECTED.length));
+    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, complete, affected };
   });
   return backups.sort((a, b) => compareText(b.id, a.id));
 }
@@ -125,6 +142,10 @@ export function candidates(backups: readonly StoredBackup[], id: string | undefi
 
 export const problemText = ({ namespace, claim, message }: Problem): string =>
   claim === undefined ? message : `claim ${namespace}/${claim}: ${message}`;
+
+/** For whoever restores from the backup. */
+export const restoreWarning = (problem: Problem): string =>
+  `${problem.isWarning ? 'when the backup was taken' : 'the backup is incomplete'}: ${problemText(problem)}`;
 
 const hasTexts = (value: unknown, ...keys: readonly string[]): value is Record<string, unknown> =>
   isRecord(value) && keys.every((key) => typeof value[key] === 'string');

@@ -80,6 +80,8 @@ export interface Run {
   readonly endTime?: string;
   /** Runs in a row that did not succeed, this one included. */
   readonly failures?: number;
+  /** Of a backup that succeeded: how many claims had a problem, which `message` tells. */
+  readonly warnings?: number;
 }
 
 export interface ListedBackup {

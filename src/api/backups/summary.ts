@@ -31,6 +31,7 @@ function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule, nowMs
     invalid,
     lastRun?.result === 'Failed' && `the last backup failed: ${lastRun.message}`,
     lastRun?.result === 'Incomplete' && `the last backup is incomplete: ${lastRun.message}`,
+    Boolean(lastRun?.warnings) && `the last backup ${lastRun?.message}`,
     lastTrial?.result === 'Failed' && `the last trial restore failed: ${lastTrial.message}`,
     retentionFailure && `old backups were not removed: ${retentionFailure}`,
     !invalid &&

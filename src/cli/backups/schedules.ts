@@ -65,6 +65,7 @@ export async function awaitRun(
     result,
     backup,
     message = '',
+    warnings,
   } = await follow(client, context, BACKUPSCHEDULES, schedule, ({ metadata, status }) => {
     if (status?.invalid && status.invalid !== schedule.status?.invalid) throw new CliError(status.invalid);
     const run = isTrial ? status?.lastTrial : status?.lastRun;
@@ -75,5 +76,6 @@ export async function awaitRun(
   const what = isTrial ? `trial restore${backup ? ` of ${backup}` : ''}` : `backup ${backup}`;
   if (result !== 'Succeeded')
     throw new CliError(`${what} ${result === 'Failed' ? 'failed' : 'is incomplete'}: ${printable(message)}`);
-  context.stdout.write(`${what}: ${printable(message)}\n`);
+  if (warnings) context.stderr.write(`Warning: ${what}: ${printable(message)}\n`);
+  else context.stdout.write(`${what}: ${printable(message)}\n`);
 }

@@ -1,6 +1,6 @@
 /** `skein restore`: a backup becomes the data directory of a new cluster's first agent. */
 import type { Command } from 'commander';
-import { problemText } from '../../api/backups/catalog.js';
+import { restoreWarning } from '../../api/backups/catalog.js';
 import type { Restored } from '../../admin/offline/restore.js';
 import { systemRandom } from '../../base/random.js';
 import { launchedCommand } from '../../host/launcher.js';
@@ -90,7 +90,7 @@ async function restoreTarget(url: string, flags: Flags, context: CliContext): Pr
       `the volumes were on ${machines} machines and may all go to the first; to spread them, restore again with --replace --nodes ${machines}`,
     );
   if (passedOver > 0) warn(`newer backups that are incomplete: ${passedOver}; \`skein backup list --from\` shows them`);
-  for (const problem of manifest.problems) warn(`the backup is incomplete: ${problemText(problem)}`);
+  for (const problem of manifest.problems) warn(restoreWarning(problem));
   for (const claim of objects.missing) warn(`claim ${claim} stays Pending: the backup does not have its data`);
 }
 

@@ -28,7 +28,7 @@ describe('scheduled backups', function () {
   let agents: LocalAgent[] = [];
   let [first, second, worker, fresh] = agents as [LocalAgent, LocalAgent, LocalAgent, LocalAgent];
   let [api, entry] = [undefined as unknown as Api, first];
-  let good = '';
+  let [good, newest] = ['', ''];
 
   const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
     (await eventually(what, PATIENCE_MS, probe, 300)).value;
@@ -211,7 +211,7 @@ describe('scheduled backups', function () {
     assert.match(err, /unable to start the sftp session/);
   });
 
-  it('count a backup as incomplete when the command in a pod fails, and keep the last good one', async () => {
+  it('warn when the command in a pod fails, and keep the last backup that is good for its namespace', async () => {
     await writeFile(await rowsOf('shop', 'db', second), 'later rows');
     const annotations = { 'backup.skein.dev/command': '["no-such-program"]' };
     await api.send(
@@ -221,16 +221,16 @@ describe('scheduled backups', function () {
       { type: 'application/merge-patch+json' },
     );
     const { code, err } = await attempt('backup', 'run');
-    assert.equal(code, 1);
-    assert.match(err, /is incomplete: claim shop\/db: the command in pod db failed: .*no-such-program/);
-    // Before it is retried.
+    assert.equal(code, 0);
+    assert.match(err, /with warnings: claim shop\/db: the command in pod db failed: .*no-such-program/);
     const warning = (await api.get('/skein/v1/status')).warnings.join('\n');
+    assert.match(warning, /backup schedule default: the last backup saved .* with warnings/);
     await ok('backup', 'schedule', '--suspend');
-    assert.match(warning, /backup schedule default: the last backup is incomplete/);
-    assert.match(await ok('backup', 'list'), new RegExp(` incomplete .*\n${good} .* complete `));
+    newest = (await api.get(SCHEDULE)).status.lastGoodBackup;
+    assert.match(await ok('backup', 'list'), new RegExp(`\n${newest} .* complete .*\n${good} .* complete `));
     await until('the Event', async () =>
       (await api.list('/api/v1/events')).some(
-        ({ reason, involvedObject }: Json) => reason === 'BackupIncomplete' && involvedObject.name === 'default',
+        ({ reason, involvedObject }: Json) => reason === 'BackupWarning' && involvedObject.name === 'default',
       ),
     );
   });
@@ -259,14 +259,14 @@ describe('scheduled backups', function () {
     entry = fresh;
     assert.match(
       await ok('restore', '--from', target().place.url, ...target().flags),
-      new RegExp(`^backup ${good} of cluster`),
+      new RegExp(`^backup ${newest} of cluster`),
     );
     await start(fresh);
     await fresh.ready(1);
     api = await fresh.open();
     for (const name of ['db', 'files']) {
       await running('shop', name);
-      assert.equal(await contentOf('shop', name, fresh), `rows of ${name}`);
+      assert.equal(await contentOf('shop', name, fresh), name === 'db' ? 'later rows' : 'rows of files');
     }
     assert.deepEqual(
       (await api.list('/api/v1/nodes')).map(({ metadata }: Json) => metadata.name),

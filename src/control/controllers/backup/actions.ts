@@ -26,7 +26,8 @@ export interface OpenTarget {
   create(): Promise<void>;
   removeStaleLocks(): Promise<void>;
   capture(withKeys: boolean): Promise<Capture>;
-  saveVolume(name: BackupName, job: VolumeJob): Promise<Part>;
+  /** `overdue` interrupts this volume alone. */
+  saveVolume(name: BackupName, job: VolumeJob, overdue: AbortSignal): Promise<Part>;
   /** `blobs` has sizes by digest. */
   saveImages(name: BackupName, blobs: ReadonlyMap<string, number>): Promise<Part>;
   forget(snapshots: readonly string[]): Promise<void>;

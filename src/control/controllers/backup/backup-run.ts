@@ -1,4 +1,7 @@
-/** One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that fails does not stop the others. */
+/**
+ * One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that fails does not stop
+ * the others. What a namespace's users can cause at will, a failing command or a deleted claim, is only a warning.
+ */
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { BackupError, BACKUPRESTORES, type BackupRestore, type Part } from '../../../api/backups/resources.js';
@@ -21,7 +24,7 @@ import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
-import type { BackupActions, OpenTarget } from './actions.js';
+import type { BackupActions, OpenTarget, VolumeJob } from './actions.js';
 import { hookOf, NAMESPACE_HOOK_SECONDS } from './hooks.js';
 
 export interface BackupRunDeps {
@@ -34,13 +37,17 @@ export interface BackupRunDeps {
 }
 
 const LAST_HOLDER = 'volumes.skein.dev/last-holder';
+/** For all volumes of one namespace together, so that the others are saved before the run's deadline. */
+const NAMESPACE_VOLUME_HOURS = 12;
 
 export class BackupRun {
   private readonly volumes: SavedVolume[] = [];
   private readonly problems: Problem[] = [];
   /** By pod uid: why its command failed. Each runs once, however many claims the pod has. */
   private readonly hooks = new Map<string, string | undefined>();
+  /** Time spent, by namespace. */
   private readonly hookMs = new Map<string, number>();
+  private readonly volumeMs = new Map<string, number>();
 
   constructor(
     private readonly deps: BackupRunDeps,
@@ -77,21 +84,30 @@ export class BackupRun {
       if (data === 'restoring' && awaited.has(claim.metadata.uid ?? ''))
         this.report(claim, 'it is still being restored');
       if (data !== 'saved') continue;
-      await this.saveClaim(claim).catch((error: unknown) => {
+      await this.saveClaim(claim).catch(async (error: unknown) => {
         this.deps.signal.throwIfAborted();
-        this.report(claim, errorText(error));
+        if (await this.isDeleted(claim)) this.warn(claim, 'it was deleted before its volume was saved');
+        else this.report(claim, errorText(error));
       });
     }
   }
 
+  private isDeleted({ metadata: { namespace = '', name = '', uid } }: PersistentVolumeClaim): Promise<boolean> {
+    return this.deps.client
+      .get(PERSISTENTVOLUMECLAIMS, namespace, name)
+      .then(({ metadata }) => metadata.uid !== uid || metadata.deletionTimestamp !== undefined, isNotFound);
+  }
+
   private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
-    const { client, target } = this.deps;
+    const { client } = this.deps;
     const { namespace = '', name: claim = '' } = saved.metadata;
-    // The files are still worth having when a command has failed.
+    const failures: string[] = [];
     for (const pod of (await client.list<Pod>(PODS, { namespace })).items) {
       const failure = claimNamesOf(pod).includes(claim) ? await this.runHookOf(pod) : undefined;
-      if (failure !== undefined) this.report(saved, `the command in pod ${pod.metadata.name} failed: ${failure}`);
+      if (failure !== undefined) failures.push(`the command in pod ${pod.metadata.name} failed: ${failure}`);
     }
+    // The files are still worth having. One problem for each claim keeps the manifest small.
+    if (failures[0] !== undefined) this.warn(saved, failures[0]);
     const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
     const node = await this.holderOf(volume);
     if (!isReady(await client.get<Node>(NODES, '', node))) throw new BackupError(`its node ${node} is not ready`);
@@ -102,7 +118,25 @@ export class BackupRun {
       volume: volume.spec?.csi?.volumeHandle ?? '',
       capacityBytes: capacityOf(volume).value,
     };
-    this.volumes.push({ namespace, claim, node, ...(await target.saveVolume(this.name, job)) });
+    this.volumes.push({ namespace, claim, node, ...(await this.saveVolume(job)) });
+  }
+
+  private async saveVolume(job: VolumeJob): Promise<Part> {
+    const { clock, target } = this.deps;
+    const [spentMs, beganMs] = [this.volumeMs.get(job.namespace) ?? 0, clock.monotonicMs()];
+    const leftMs = NAMESPACE_VOLUME_HOURS * 3_600_000 - spentMs;
+    const tooLong = new BackupError(`the namespace has used its ${NAMESPACE_VOLUME_HOURS} hours for volumes`);
+    if (leftMs <= 0) throw tooLong;
+    const overdue = new AbortController();
+    const cancel = clock.timer(leftMs, () => overdue.abort(tooLong));
+    try {
+      return await target.saveVolume(this.name, job, overdue.signal);
+    } catch (error) {
+      throw overdue.signal.aborted ? tooLong : error;
+    } finally {
+      cancel();
+      this.volumeMs.set(job.namespace, spentMs + clock.monotonicMs() - beganMs);
+    }
   }
 
   /** Of the machines with a copy, the one that writes to the volume, or did last. */
@@ -151,13 +185,18 @@ export class BackupRun {
 
   /** The reason may name the target, which is not for the namespace's users to see. */
   private report(claim: PersistentVolumeClaim, message: string): void {
-    this.problems.push({ namespace: claim.metadata.namespace ?? '', claim: claim.metadata.name ?? '', message });
     const text = `Backup ${this.name.id} of this claim is incomplete; the BackupSchedule ${this.name.schedule} says why`;
-    this.deps.events.event(
-      { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim },
-      'Warning',
-      'BackupIncomplete',
-      text,
-    );
+    this.record(claim, { message }, 'BackupIncomplete', text);
+  }
+
+  /** A command's output may hold secrets, so it is not in the Event either. */
+  private warn(claim: PersistentVolumeClaim, message: string): void {
+    const text = `In backup ${this.name.id} a pod's command failed or this claim was deleted; the BackupSchedule ${this.name.schedule} says more`;
+    this.record(claim, { message, isWarning: true }, 'BackupWarning', text);
+  }
+
+  private record(claim: PersistentVolumeClaim, problem: Problem, reason: string, text: string): void {
+    this.problems.push({ namespace: claim.metadata.namespace ?? '', claim: claim.metadata.name ?? '', ...problem });
+    this.deps.events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, 'Warning', reason, text);
   }
 }

@@ -17,10 +17,10 @@ export function backupControllers(environment: ControllerEnvironment, actions: B
   const schedules = new Informer<BackupSchedule>(environment, BACKUPSCHEDULES);
   const restores = new Informer<BackupRestore>(environment, BACKUPRESTORES);
   const events = createEventRecorder(environment, { component: 'backup-controller' });
-  const deps = { ...environment, actions, events, schedules, restores };
+  const deps = { ...environment, actions, events };
   return new ServiceGroup(
     'backups',
-    [scheduleController(deps), restoreController(deps), schedules, restores],
+    [scheduleController(deps, schedules), restoreController(deps, restores), schedules, restores],
     environment.log,
   );
 }

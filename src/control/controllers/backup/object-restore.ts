@@ -1,5 +1,5 @@
 /** Chooses the backup of a BackupRestore and creates its objects. Nothing that exists is changed, so it can be done twice. */
-import { candidates, problemText, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
+import { candidates, restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { BackupError, type BackupRestore, type RestoredClaim } from '../../../api/backups/resources.js';
 import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
@@ -39,7 +39,10 @@ export async function chooseBackup(
     throw new BackupError('spec.namespace is required: `skein restore` restores a whole cluster');
   if (toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
     throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: delete it first, or restore under another name`);
-  for (const backup of candidates(await target.list(), spec.backup, cluster).slice(0, MAX_MANIFESTS_READ)) {
+  const isPassedOver = ({ affected }: StoredBackup) =>
+    spec.backup === undefined && claim === undefined && affected.includes(namespace);
+  const found = candidates(await target.list(), spec.backup, cluster).filter((backup) => !isPassedOver(backup));
+  for (const backup of found.slice(0, MAX_MANIFESTS_READ)) {
     const manifest = await target.manifestOf(backup);
     const hasIt =
       claim === undefined
@@ -84,10 +87,7 @@ export class ObjectRestore {
       throw new BackupError(`the namespace ${toNamespace} is still being deleted`);
     if (spec.claim === undefined) await this.restoreImages(stored, manifest, home.object);
     const { objects, warnings } = planNamespace(stored, manifest, metadata.name ?? '', spec);
-    this.warnings.push(
-      ...problemsOf(manifest, spec).map((one) => `the backup is incomplete: ${problemText(one)}`),
-      ...warnings,
-    );
+    this.warnings.push(...problemsOf(manifest, spec).map(restoreWarning), ...warnings);
     const created: PlannedObject[] = [];
     for (const planned of objects) if (await this.create(planned)) created.push(planned);
     for (const planned of created) await this.setOwners(planned);

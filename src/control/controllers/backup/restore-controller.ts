@@ -24,20 +24,12 @@ import type { StatefulSet } from '../../../api/types/apps-v1.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import { errorText } from '../../../base/log.js';
-import { Controller, type ReconcileResult } from '../../../client/controller.js';
-import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Controller, ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
-import type { ControllerEnvironment } from '../deps.js';
-import type { BackupActions } from './actions.js';
 import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
+import { objectController, type BackupControllerDeps } from './object-controller.js';
 import { chooseBackup, ObjectRestore } from './object-restore.js';
 import { writeStatus } from './status.js';
-
-export interface RestoreDeps extends ControllerEnvironment {
-  readonly events: EventRecorder;
-  readonly actions: BackupActions;
-  readonly restores: Informer<BackupRestore>;
-}
 
 const LOOK_MS = 1_000;
 const RETRY_MS = 20_000;
@@ -47,43 +39,24 @@ const MAX_WARNINGS = 100;
 
 /** What is remembered of a restore while this controller runs. Without it, a step is repeated. */
 interface Progress {
-  readonly abort: AbortController;
   volumesSinceMs?: number;
   /** By claim uid: the node that has all of the data, and the last failure. */
   readonly loaded: Map<string, string>;
   readonly failures: Map<string, { readonly atMs: number; readonly why: string }>;
 }
 
-export function restoreController(deps: RestoreDeps): Controller {
-  const { client, clock, actions, restores, events } = deps;
-  const controller = new Controller(deps, { name: 'backup-restore', workers: 4, waitFor: [restores], reconcile });
+export function restoreController(deps: BackupControllerDeps, informer: Informer<BackupRestore>): Controller {
+  const { client, clock, actions, events } = deps;
   const progress = new Map<string | undefined, Progress>();
-  restores.addHandler({
-    // It requeues itself, and its own status must not cut a pause short.
-    onUpsert: ({ metadata }, previous) =>
-      previous?.metadata.uid === metadata.uid ? undefined : controller.queue.add(metadata.name ?? ''),
-    onDelete: ({ metadata }) => {
-      progress.get(metadata.uid)?.abort.abort(new Error('the restore was deleted'));
-      progress.delete(metadata.uid);
-    },
-  });
+  informer.addHandler({ onDelete: ({ metadata }) => void progress.delete(metadata.uid) });
   const update = (restore: BackupRestore, status: BackupRestoreStatus) =>
     writeStatus(client, BACKUPRESTORES, restore, status);
 
-  async function reconcile(name: string, stopped: AbortSignal): Promise<ReconcileResult | void> {
-    const restore = await client.get<BackupRestore>(BACKUPRESTORES, '', name).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
-    if (!restore) return;
+  async function advance(restore: BackupRestore, signal: AbortSignal): Promise<ReconcileResult | void> {
     const phase = restore.status?.phase;
     if (phase === 'Completed' || phase === 'Failed') return void progress.delete(restore.metadata.uid);
-    const state = progress.get(restore.metadata.uid) ?? {
-      abort: new AbortController(),
-      loaded: new Map(),
-      failures: new Map(),
-    };
+    const state = progress.get(restore.metadata.uid) ?? { loaded: new Map(), failures: new Map() };
     progress.set(restore.metadata.uid, state);
-    const signal = AbortSignal.any([stopped, state.abort.signal]);
     try {
       if (phase === undefined) await choose(restore, signal);
       else if (phase === 'RestoringObjects') await restoreObjects(restore, signal);
@@ -215,5 +188,12 @@ export function restoreController(deps: RestoreDeps): Controller {
     }
   }
 
-  return controller;
+  // It requeues itself, and its own status must not cut a pause short.
+  return objectController(deps, {
+    name: 'backup-restore',
+    resource: BACKUPRESTORES,
+    informer,
+    followsChanges: false,
+    step: advance,
+  });
 }

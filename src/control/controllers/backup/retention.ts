@@ -6,7 +6,8 @@
  * | of another cluster or schedule; a restored cluster is another cluster | never |
  * | in use by a restore, or just made | never |
  * | complete | unless the policy keeps it; the newest always stays |
- * | incomplete | once a newer one is complete. Until then the policy thins them out among themselves |
+ * | with problems only in some namespaces | as a complete one, but the policy is also applied to each namespace's own good backups |
+ * | otherwise incomplete | once a newer one is complete. Until then the policy thins them out among themselves |
  * | without a manifest | when it is known to have failed, or is too old to be still running on the other side of a partition |
  */
 import type { StoredBackup } from '../../../api/backups/catalog.js';
@@ -53,10 +54,14 @@ export function expiredBackups(backups: readonly StoredBackup[], scope: Retentio
   const own = backups.filter(({ cluster, schedule }) => cluster === scope.cluster && schedule === scope.schedule);
   const complete = own.filter((backup) => backup.complete);
   const sinceMs = complete[0]?.timeMs ?? -Infinity;
-  const incomplete = own.filter(
-    (backup) => backup.manifest !== undefined && !backup.complete && backup.timeMs >= sinceMs,
+  const isUsable = (backup: StoredBackup) => backup.complete || backup.affected.length > 0;
+  const usable = own.filter(isUsable);
+  const others = own.filter((backup) => backup.manifest !== undefined && !isUsable(backup) && backup.timeMs >= sinceMs);
+  // So no namespace's problems change which backups another one keeps.
+  const byNamespace = Array.from(new Set(usable.flatMap(({ affected }) => affected)), (namespace) =>
+    usable.filter(({ affected }) => !affected.includes(namespace)),
   );
-  const kept = new Set([...keptBy(scope.policy, complete), ...keptBy(scope.policy, incomplete)]);
+  const kept = new Set([complete, usable, others, ...byNamespace].flatMap((group) => keptBy(scope.policy, group)));
   const mayStillRun = ({ id, manifest, timeMs }: StoredBackup) =>
     manifest === undefined && id !== scope.failed && scope.nowMs - timeMs < 2 * RUN_DEADLINE_MS;
   return own.filter((backup) => !kept.has(backup) && !scope.pinned.has(backup.id) && !mayStillRun(backup));

@@ -4,7 +4,7 @@
  * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a majority creates one, makes
  * complete backups, or removes anything.
  */
-import { backupId, listed, problemText, type StoredBackup } from '../../../api/backups/catalog.js';
+import { backupId, listed, problemText, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
 import {
   BackupError,
   BACKUPRESTORES,
@@ -17,25 +17,17 @@ import {
   type BackupScheduleStatus,
   type Run,
 } from '../../../api/backups/resources.js';
-import { isNotFound } from '../../../api/errors.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix } from '../../../base/random.js';
-import { Controller, type ReconcileResult } from '../../../client/controller.js';
-import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Controller, ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
-import type { ControllerEnvironment } from '../deps.js';
-import type { BackupActions, OpenTarget } from './actions.js';
+import type { OpenTarget } from './actions.js';
 import { BackupRun } from './backup-run.js';
+import { objectController, type BackupControllerDeps } from './object-controller.js';
 import { expiredBackups, RUN_DEADLINE_MS } from './retention.js';
 import { planSchedule, type RunKind } from './schedule-plan.js';
 import { writeStatus } from './status.js';
-
-export interface ScheduleDeps extends ControllerEnvironment {
-  readonly events: EventRecorder;
-  readonly actions: BackupActions;
-  readonly schedules: Informer<BackupSchedule>;
-}
 
 /** Also how late a step of the clock is noticed. */
 const LOOK_MS = 60_000;
@@ -45,29 +37,14 @@ const MAX_PROBLEMS_TOLD = 5;
 const FIELD = { backup: 'lastRun', trial: 'lastTrial' } as const;
 const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
 
-type Outcome = Pick<Run, 'result' | 'message' | 'backup'> & { readonly status?: BackupScheduleStatus };
+type Outcome = Pick<Run, 'result' | 'message' | 'backup' | 'warnings'> & { readonly status?: BackupScheduleStatus };
 
-export function scheduleController(deps: ScheduleDeps): Controller {
-  const { client, clock, actions, schedules } = deps;
-  const controller = new Controller(deps, { name: 'backup-schedule', workers: 4, waitFor: [schedules], reconcile });
-  /** By schedule. */
-  const running = new Map<string, { readonly url: string; readonly abort: AbortController }>();
-  schedules.addHandler({
-    onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? ''),
-    onDelete: ({ metadata }) =>
-      running.get(metadata.name ?? '')?.abort.abort(new BackupError('its schedule was deleted')),
-  });
+export function scheduleController(deps: BackupControllerDeps, informer: Informer<BackupSchedule>): Controller {
+  const { client, clock, actions } = deps;
+  /** The URLs of the targets that a run is using. */
+  const busy = new Set<string>();
   const update = (schedule: BackupSchedule, status: BackupScheduleStatus) =>
     writeStatus(client, BACKUPSCHEDULES, schedule, status);
-
-  async function reconcile(name: string, signal: AbortSignal): Promise<ReconcileResult | void> {
-    try {
-      // Not the informer's: it may lack the status of the run that has just ended.
-      return await step(await client.get<BackupSchedule>(BACKUPSCHEDULES, '', name), signal);
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
 
   async function step(schedule: BackupSchedule, signal: AbortSignal): Promise<ReconcileResult | void> {
     const next = planSchedule(schedule, clock.nowMs());
@@ -80,8 +57,7 @@ export function scheduleController(deps: ScheduleDeps): Controller {
         return finish(schedule, next.kind, next.run, { result: 'Failed', message: 'it was interrupted' });
       case 'start':
         // Pruning excludes all other work on a repository.
-        if ([...running.values()].some(({ url }) => url === schedule.spec.target.url))
-          return { requeueAfterMs: BUSY_MS };
+        if (busy.has(schedule.spec.target.url)) return { requeueAfterMs: BUSY_MS };
         return start(schedule, next.kind, next.request, signal);
       case 'wait': {
         const nextTime = Number.isFinite(next.backupAtMs) ? rfc3339(next.backupAtMs) : undefined;
@@ -92,7 +68,7 @@ export function scheduleController(deps: ScheduleDeps): Controller {
   }
 
   async function start(schedule: BackupSchedule, kind: RunKind, request: string | undefined, stopped: AbortSignal) {
-    const { name = '' } = schedule.metadata;
+    const { url } = schedule.spec.target;
     const nowMs = clock.nowMs();
     const backup = kind === 'backup' ? backupId(nowMs, safeSuffix(deps.random)) : schedule.status?.lastGoodBackup;
     const run: Run = {
@@ -103,7 +79,7 @@ export function scheduleController(deps: ScheduleDeps): Controller {
       ...(request === undefined ? {} : { request }),
     };
     const abort = new AbortController();
-    running.set(name, { url: schedule.spec.target.url, abort });
+    busy.add(url);
     const cancel = clock.timer(RUN_DEADLINE_MS, () => abort.abort(new BackupError('it took longer than a day')));
     try {
       await update(schedule, { invalid: undefined, [FIELD[kind]]: run });
@@ -113,7 +89,7 @@ export function scheduleController(deps: ScheduleDeps): Controller {
       await finish(schedule, kind, run, outcome);
     } finally {
       cancel();
-      running.delete(name);
+      busy.delete(url);
     }
   }
 
@@ -125,7 +101,8 @@ export function scheduleController(deps: ScheduleDeps): Controller {
       [FIELD[kind]]: { ...run, ...outcome, endTime: rfc3339(clock.nowMs()), failures },
     });
     const text = [outcome.backup ?? run.backup, outcome.message].filter(Boolean).join(': ');
-    deps.events.event(schedule, isGood ? 'Normal' : 'Warning', REASON[kind] + outcome.result, text);
+    if (outcome.warnings) deps.events.event(schedule, 'Warning', 'BackupWarning', text);
+    else deps.events.event(schedule, isGood ? 'Normal' : 'Warning', REASON[kind] + outcome.result, text);
   }
 
   async function backUp(schedule: BackupSchedule, run: Run, signal: AbortSignal): Promise<Outcome> {
@@ -136,13 +113,7 @@ export function scheduleController(deps: ScheduleDeps): Controller {
     const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name ?? '' };
     const outcome = await new BackupRun({ ...deps, target, signal }, name)
       .run(spec.withCA === true)
-      .then(({ problems, volumes, images }): Outcome => {
-        const told = problems.slice(0, MAX_PROBLEMS_TOLD).map(problemText);
-        if (problems.length > told.length) told.push(`and ${problems.length - told.length} more`);
-        if (problems.length > 0) return { result: 'Incomplete', message: told.join('; ') };
-        const message = `saved the objects${images ? ', the images' : ''} and ${volumes.length} volume${volumes.length === 1 ? '' : 's'}`;
-        return { result: 'Succeeded', message, status: { lastGoodBackup: name.id, lastGoodTime: run.startTime } };
-      }, failed);
+      .then((manifest) => outcomeOf(manifest, run), failed);
     // It is good whatever becomes of the pruning, which may take hours.
     if (outcome.status) await update(schedule, outcome.status);
     return { ...outcome, status: await cleanUp(schedule, target, name.id, outcome) };
@@ -221,7 +192,24 @@ export function scheduleController(deps: ScheduleDeps): Controller {
     return { result: 'Succeeded', backup: backup.id, message, status };
   }
 
-  return controller;
+  return objectController(deps, {
+    name: 'backup-schedule',
+    resource: BACKUPSCHEDULES,
+    informer,
+    followsChanges: true,
+    step,
+  });
+}
+
+function outcomeOf({ id, problems, volumes, images }: Manifest, { startTime }: Run): Outcome {
+  const gaps = problems.filter(({ isWarning }) => !isWarning);
+  const told = (gaps.length > 0 ? gaps : problems).slice(0, MAX_PROBLEMS_TOLD).map(problemText);
+  if (problems.length > told.length) told.push(`and ${problems.length - told.length} more`);
+  if (gaps.length > 0) return { result: 'Incomplete', message: told.join('; ') };
+  const saved = `saved the objects${images ? ', the images' : ''} and ${volumes.length} volume${volumes.length === 1 ? '' : 's'}`;
+  const good = { result: 'Succeeded', status: { lastGoodBackup: id, lastGoodTime: startTime } } as const;
+  if (problems.length === 0) return { ...good, message: saved };
+  return { ...good, message: `${saved}, with warnings: ${told.join('; ')}`, warnings: problems.length };
 }
 
 const failed = (error: unknown): Outcome => ({ result: 'Failed', message: errorText(error) });

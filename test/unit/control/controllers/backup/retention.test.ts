@@ -13,6 +13,7 @@ const at = (time: string, more: Partial<StoredBackup> = {}): StoredBackup => {
     manifest: 'm',
     parts: [],
     complete: true,
+    affected: [],
     ...more,
   };
 };
@@ -58,6 +59,16 @@ describe('the retention of backups', () => {
     ];
     assert.deepEqual(expired({ last: 1 }, backups), [1, 3]);
   });
+
+  for (const complete of [true, false]) {
+    it(`applies the policy to each namespace's own good backups (${complete ? 'warnings' : 'missing volumes'})`, () => {
+      const backups = [[], ['a'], ['a', 'b'], ['a'], ['a'], [], []].map((affected, age) =>
+        at(`2026-03-0${9 - age}T03`, { affected, complete: complete || affected.length === 0 }),
+      );
+      // Others keep 0, 1 and 2; b keeps 0, 1 and 3; a keeps 0, 5 and 6.
+      assert.deepEqual(expired({ daily: 3 }, backups), [4]);
+    });
+  }
 
   it("leaves other clusters' and schedules' backups, and those in use", () => {
     const backups = [

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { backupsIn, manifestTags, partTags, type ResticSnapshot } from '../../../../../src/api/backups/catalog.js';
 import {
   BackupError,
@@ -10,7 +11,7 @@ import { backupWarnings } from '../../../../../src/api/backups/summary.js';
 import { EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../../../src/api/resource.js';
 import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Event } from '../../../../../src/api/types/core-v1.js';
-import type { BackupActions, OpenTarget } from '../../../../../src/control/controllers/backup/actions.js';
+import type { BackupActions, OpenTarget, VolumeJob } from '../../../../../src/control/controllers/backup/actions.js';
 import { backupControllers } from '../../../../../src/control/controllers/backup/controllers.js';
 import type { Hook } from '../../../../../src/control/controllers/backup/hooks.js';
 import { harness, type Harness } from '../harness.js';
@@ -25,6 +26,8 @@ class FakeActions implements BackupActions {
   readonly failing = new Set<string>();
   readonly done: string[] = [];
   readonly hooks: Hook[] = [];
+  /** Runs while a volume is saved. */
+  whileSaving: (job: VolumeJob, signal: AbortSignal) => Promise<unknown> = () => Promise.resolve();
   private serial = 0;
 
   constructor(private readonly h: Harness) {}
@@ -45,7 +48,7 @@ class FakeActions implements BackupActions {
     return work();
   }
 
-  open(): Promise<OpenTarget> {
+  open(_: unknown, signal: AbortSignal): Promise<OpenTarget> {
     const add = (tags: string[]) => void this.snapshots?.push({ id: String(++this.serial), tags });
     const objects = [PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS].flatMap((kind) =>
       this.h.client.all(kind).map((object) => ({ ...kind, object })),
@@ -63,8 +66,10 @@ class FakeActions implements BackupActions {
           objects,
           commit: (manifest) => this.act('commit', () => add(manifestTags(manifest))),
         })),
-      saveVolume: (name) =>
-        this.act('volume', () => add(partTags(name)) ?? { snapshot: '', file: '', bytes: 0, sha256: '' }),
+      saveVolume: async (name, job, overdue) => {
+        await this.whileSaving(job, AbortSignal.any([signal, overdue]));
+        return this.act('volume', () => add(partTags(name)) ?? { snapshot: '', file: '', bytes: 0, sha256: '' });
+      },
       forget: (ids) =>
         this.act('forget', () => void (this.snapshots = this.snapshots?.filter(({ id }) => !ids.includes(id)))),
       prune: () => this.act('prune', () => undefined),
@@ -72,6 +77,11 @@ class FakeActions implements BackupActions {
     };
     return Promise.resolve(target as OpenTarget);
   }
+}
+
+async function untilInterrupted(signal: AbortSignal): Promise<void> {
+  await once(signal, 'abort');
+  throw new Error('interrupted');
 }
 
 describe('a backup schedule', () => {
@@ -96,10 +106,10 @@ describe('a backup schedule', () => {
     await h.clock.advance(1_000);
   }
 
-  function seedClaim(name: string, annotations = {}): void {
-    const metadata = { namespace: 'ns', name, annotations: { [ANNOTATION.bindCompleted]: 'yes', ...annotations } };
+  function seedClaim(name: string, annotations = {}, namespace = 'ns'): void {
+    const metadata = { namespace, name, annotations: { [ANNOTATION.bindCompleted]: 'yes', ...annotations } };
     h.client.seed(PERSISTENTVOLUMECLAIMS, { metadata, spec: { volumeName: name } });
-    const spec = { claimRef: { namespace: 'ns', name }, csi: { driver: SKEIN_DRIVER, volumeHandle: name } };
+    const spec = { claimRef: { namespace, name }, csi: { driver: SKEIN_DRIVER, volumeHandle: name } };
     h.client.seed(PERSISTENTVOLUMES, { metadata: { name, annotations: { [COPIES]: 'one' } }, spec });
   }
 
@@ -212,11 +222,56 @@ describe('a backup schedule', () => {
     assert.deepEqual(fake.done.slice(fake.done.indexOf('capture') + 1, -2), ['hook', 'volume', 'volume']);
   });
 
-  it('saves the volume of a pod whose command is malformed, as incomplete', async () => {
+  it('saves the volume of a pod whose command is malformed, with a warning', async () => {
     seedPod('ns', 'db', 'dump', 'data');
     await start();
-    assert.deepEqual([count('volume'), fake.states], [1, ['incomplete']]);
-    assert.match(warnings(), /must be a JSON array/);
+    assert.deepEqual([count('volume'), fake.states, status().lastRun?.warnings], [1, ['complete'], 1]);
+    assert.match(warnings(), /with warnings: claim ns\/data: .* must be a JSON array/);
+  });
+
+  it("goes on as usual while one namespace's command fails, and keeps that namespace's last good backup", async () => {
+    seedPod('ns', 'db', '["dump"]', 'data');
+    await start({ trialSchedule: '@every 5h' });
+    const first = status().lastGoodBackup;
+    const kept = () => status().backups?.map(({ id }) => id);
+    fake.failing.add('hook');
+    await h.clock.advance(9 * HOUR);
+    const { lastRun, lastTrial, lastGoodBackup } = status();
+    assert.deepEqual([count('commit'), lastRun?.failures, lastGoodBackup], [5, 0, lastRun?.backup]);
+    assert.deepEqual([lastTrial?.result, lastTrial?.backup === first], ['Succeeded', false]);
+    assert.deepEqual([kept(), new Set(reasons())], [[lastGoodBackup, first], new Set(['BackupWarning'])]);
+    fake.failing.clear();
+    await h.clock.advance(2 * HOUR);
+    assert.deepEqual([kept(), warnings()], [[status().lastGoodBackup], '']);
+  });
+
+  it('is complete when a claim is deleted while it is saved', async () => {
+    fake.whileSaving = async () => {
+      await h.client.delete(PERSISTENTVOLUMECLAIMS, 'ns', 'data');
+      throw new BackupError('the node does not have the volume');
+    };
+    await start();
+    assert.deepEqual(fake.states, ['complete']);
+    assert.match(warnings(), /claim ns\/data: it was deleted/);
+  });
+
+  it("saves other namespaces before its deadline when one namespace's volumes never end", async () => {
+    seedClaim('more');
+    seedClaim('small', {}, 'other');
+    fake.whileSaving = async ({ namespace }, signal) => namespace === 'ns' && untilInterrupted(signal);
+    await start({ schedule: '@every 24h' });
+    await h.clock.advance(12 * HOUR);
+    assert.deepEqual([count('volume'), backupsIn(fake.snapshots ?? []).map(({ affected }) => affected)], [1, [['ns']]]);
+    assert.match(warnings(), /claim ns\/more: the namespace has used its 12 hours/);
+  });
+
+  it('interrupts its run when it is deleted', async () => {
+    const signals: AbortSignal[] = [];
+    fake.whileSaving = (_, signal) => (signals.push(signal), untilInterrupted(signal));
+    await start();
+    await h.client.delete(BACKUPSCHEDULES, '', 'main');
+    await h.clock.advance(MINUTE);
+    assert.deepEqual([signals.map(({ aborted }) => aborted), count('commit')], [[true], 0]);
   });
 
   it('does nothing while it is suspended or invalid, and says so', async () => {
