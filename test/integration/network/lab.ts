@@ -4,13 +4,15 @@ import { once } from 'node:events';
 import { mkdtempSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemCommand, type Command } from '../../../src/host/command.js';
+import type { Command } from '../../../src/host/command.js';
+import { launchedCommand } from '../../../src/host/launcher.js';
 import { follow, type Followed, type Following } from '../../../src/host/line-monitor.js';
 
+/** By the launcher, as in an agent: forking the large test process would take longer than most programs do. */
 export function inNamespace(namespace: string): Command {
   return {
     run: (program, args, options) =>
-      systemCommand.run('nsenter', [`--net=/run/netns/${namespace}`, program, ...args], options),
+      launchedCommand.run('nsenter', [`--net=/run/netns/${namespace}`, program, ...args], options),
   };
 }
 
@@ -66,7 +68,7 @@ export class TwoNodes {
     while (readlinkSync(`/proc/${pid}/ns/net`) === ours) await new Promise(setImmediate);
     return {
       pid,
-      run: (program, ...args) => systemCommand.run('nsenter', [`--net=/proc/${pid}/ns/net`, program, ...args]),
+      run: (program, ...args) => launchedCommand.run('nsenter', [`--net=/proc/${pid}/ns/net`, program, ...args]),
     };
   }
 
@@ -93,12 +95,12 @@ export class TwoNodes {
         await gone;
       }),
     );
-    for (const node of [1, 2]) await systemCommand.run('ip', ['netns', 'del', this.namespaceOf(node)]);
+    for (const node of [1, 2]) await launchedCommand.run('ip', ['netns', 'del', this.namespaceOf(node)]);
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
 async function must(program: string, ...args: string[]): Promise<void> {
-  const { code, stderr } = await systemCommand.run(program, args);
+  const { code, stderr } = await launchedCommand.run(program, args);
   if (code !== 0) throw new Error(`${program} ${args.join(' ')}: ${stderr}`);
 }
