@@ -21,6 +21,8 @@ export interface RunOptions {
   readonly sites?: string;
   /** New faults begin for so long. */
   readonly forMs: number;
+  /** No more faults than this. */
+  readonly maxFaults?: number;
   readonly kinds?: readonly FaultKind[];
   readonly lastsMs?: { readonly least: number; readonly most: number };
   readonly limits?: Limits;
@@ -110,9 +112,9 @@ export class ChaosRun {
   async run(): Promise<Verdict> {
     const beganMs = performance.now();
     const episodes: Episode[] = [];
-    const { seed, hosts, kinds, lastsMs, forMs, signal } = this.options;
+    const { seed, hosts, kinds, lastsMs, forMs, maxFaults = Infinity, signal } = this.options;
     const plan = planFaults({ seed, hosts, ...(kinds ? { kinds } : {}), ...(lastsMs ? { lastsMs } : {}) });
-    while (performance.now() - beganMs < forMs && !signal?.aborted) {
+    while (performance.now() - beganMs < forMs && episodes.length < maxFaults && !signal?.aborted) {
       const episode = await this.episode(plan.next().value);
       episodes.push(episode);
       // What never came together, or was lost, is better looked at now than buried under more of it.

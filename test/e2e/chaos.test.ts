@@ -1,5 +1,6 @@
 /** Everything goes wrong at real hosts for a while, and `skein chaos` does it to a cluster as its owner would. */
 import assert from 'node:assert/strict';
+import { FAULT_KINDS } from '../../scripts/chaos.d/plan.js';
 import { ChaosRun } from '../../scripts/chaos.d/run.js';
 import { patientLimits, verdictText } from '../../scripts/chaos.d/verdict.js';
 import type { ChaosReport } from '../../src/cli/chaos/report.js';
@@ -7,8 +8,6 @@ import { run } from './harness/command.js';
 import { noHostsReason } from './harness/lab.js';
 import { dump, loudlySkipped, note } from './harness/report.js';
 
-/** New faults begin for so long, so that all of it takes two minutes; a run of ten minutes belongs to a release. */
-const FOR_MS = 100_000;
 const SEED = Number(process.env['SEED'] ?? 2);
 
 describe('a cluster of three under faults, one after the other', function () {
@@ -17,7 +16,9 @@ describe('a cluster of three under faults, one after the other', function () {
   const chaos = new ChaosRun({
     seed: SEED,
     hosts: 3,
-    forMs: FOR_MS,
+    // Each kind once, on a slow machine too. `scripts/release-check chaos` goes on for ten minutes.
+    forMs: Infinity,
+    maxFaults: FAULT_KINDS.length,
     lastsMs: { least: 2_000, most: 3_000 },
     // Continuous integration runs beside others; that nothing is lost knows no patience.
     limits: patientLimits(4),
@@ -81,7 +82,8 @@ describe('a cluster of three under faults, one after the other', function () {
     const verdict = await chaos.run();
     const text = verdictText(verdict);
     assert.deepEqual(verdict.broken, [], text);
-    assert(verdict.faults.length > 0 && verdict.writes.acknowledged > 0 && verdict.watch.events > 0, text);
+    assert.equal(verdict.faults.length, FAULT_KINDS.length, text);
+    assert(verdict.writes.acknowledged > 0 && verdict.watch.events > 0, text);
     for (const line of text.trimEnd().split('\n')) note(line);
   });
 });
