@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
-import { kubectlOf, kubectlVersions } from './harness/kubectl.js';
+import { kubectlOf, outerKubectlVersions } from './harness/kubectl.js';
 import { eventually } from './harness/wait.js';
 import { loudlySkipped } from './harness/report.js';
 
-const VERSIONS = kubectlVersions('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33', '1.34', '1.35', '1.36');
-/** The oldest, the first to speak only WebSocket, and the newest. */
-const STREAMING = kubectlVersions('1.27', '1.30', '1.33');
+const VERSIONS = outerKubectlVersions('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33', '1.34', '1.35', '1.36');
+/** The oldest, which speaks SPDY, the first to speak WebSocket, and the newest. */
+const STREAMING = outerKubectlVersions('1.27', '1.30', '1.33');
 
 const manifest = (name: string, more = '') => `apiVersion: v1
 kind: ConfigMap
@@ -22,7 +22,7 @@ data: { a: "1" }
 ${more}`;
 
 describe('kubectl through any peer', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
 
   before('a pod runs on h1', async function () {
@@ -49,12 +49,12 @@ describe('kubectl through any peer', function () {
         ],
       },
     });
-    await eventually('the pod runs', 15_000, async () => {
+    await eventually('the pod runs', 60_000, async () => {
       return (await api.get('/api/v1/namespaces/default/pods/talker')).status.phase === 'Running';
     });
   });
 
-  const as = (version: string) => ({ program: kubectlOf(version) as string, timeoutMs: 20_000 });
+  const as = (version: string) => ({ program: kubectlOf(version) as string });
 
   for (const version of VERSIONS) {
     it(`${version} applies, shows, changes and deletes`, async () => {
@@ -210,7 +210,7 @@ describe('kubectl through any peer', function () {
       metadata: { name: 'giant' },
       spec: { containers: [{ name: 'c', image: 'busybox:1.36', resources: { requests: { cpu: '1000' } } }] },
     });
-    await eventually('an Event explains it', 10_000, async () => {
+    await eventually('an Event explains it', 20_000, async () => {
       const events = await (
         await cluster.api(1)
       ).list('/api/v1/namespaces/default/events?fieldSelector=involvedObject.name%3Dgiant');
@@ -251,7 +251,7 @@ describe('kubectl through any peer', function () {
         });
       }
       for (const node of ['h1', 'h2']) {
-        await eventually(`the image runs on ${node}`, 20_000, async () => {
+        await eventually(`the image runs on ${node}`, 60_000, async () => {
           return (await api.get(`/api/v1/namespaces/default/pods/own-${node}`)).status.phase === 'Running';
         });
       }

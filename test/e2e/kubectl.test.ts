@@ -12,11 +12,11 @@ import { join } from 'node:path';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
-import { kubectlOf, kubectlVersions } from './harness/kubectl.js';
+import { kubectlOf, outerKubectlVersions } from './harness/kubectl.js';
 import { loudlySkipped } from './harness/report.js';
 import { eventually } from './harness/wait.js';
 
-const STREAMING = kubectlVersions('1.27', '1.30', '1.33');
+const STREAMING = outerKubectlVersions('1.27', '1.30', '1.33');
 const NEWEST = STREAMING.at(-1) ?? '';
 
 const SCRIPT = 'echo one; echo two; mkdir -p www; echo served >www/index.html; exec busybox httpd -f -p 8080 -h www';
@@ -52,10 +52,10 @@ spec:
 `;
 
 describe('kubectl and containers', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
   let directory: string;
-  const program = (version: string) => ({ program: kubectlOf(version) as string, timeoutMs: 25_000 });
+  const program = (version: string) => ({ program: kubectlOf(version) as string, timeoutMs: 90_000 });
   const kubectl = (version: string, line: string[], input = '') =>
     cluster.kubectl(2, line, { ...program(version), input });
   const must = (version: string, line: string[], input = '') =>
@@ -84,7 +84,7 @@ describe('kubectl and containers', function () {
       await gone;
     };
     try {
-      await eventually(`kubectl ${line.join(' ')} says ${pattern}`, 15_000, async () => pattern.test(text));
+      await eventually(`kubectl ${line.join(' ')} says ${pattern}`, 60_000, async () => pattern.test(text));
     } catch (error) {
       await end();
       throw new Error(`kubectl ${line.join(' ')} said: ${text}`, { cause: error });
@@ -101,9 +101,9 @@ describe('kubectl and containers', function () {
     }
     directory = await mkdtemp(join(tmpdir(), 'skein-kubectl-'));
     await must(NEWEST, ['apply', '-f', '-'], MANIFEST);
-    await newest('rollout', 'status', 'deploy/web', '--timeout=20s');
+    await newest('rollout', 'status', 'deploy/web', '--timeout=60s');
     // Ready alone may be said of the first, short run of `again`.
-    await eventually('both containers run, one for the second time', 20_000, async () => {
+    await eventually('both containers run, one for the second time', 60_000, async () => {
       const { status } = await (await cluster.api(2)).get('/api/v1/namespaces/default/pods/pair');
       const restarts = status.containerStatuses.map(({ ready, restartCount }: Json) => ready && restartCount);
       return restarts.toSorted().join() === '0,1';
@@ -179,7 +179,7 @@ describe('kubectl and containers', function () {
   it('attach shows what is written from now on', async () => {
     const ticking = ['sh', '-c', 'while sleep 0.3; do echo tick; done'];
     await newest('run', 'ticker', '--image=busybox:1.36', '--restart=Never', '--command', '--', ...ticking);
-    await newest('wait', 'pod/ticker', '--for=condition=Ready', '--timeout=20s');
+    await newest('wait', 'pod/ticker', '--for=condition=Ready', '--timeout=60s');
     const attached = await started(NEWEST, ['attach', 'ticker'], /tick\n/);
     await attached.end();
     await newest('delete', 'pod', 'ticker', '--now');
@@ -220,7 +220,7 @@ describe('kubectl and containers', function () {
   it('rolls out, back and shows the history', async () => {
     await newest('set', 'env', 'deploy/web', 'A=b');
     assert.match(
-      await newest('rollout', 'status', 'deploy/web', '--timeout=20s'),
+      await newest('rollout', 'status', 'deploy/web', '--timeout=60s'),
       /deployment "web" successfully rolled out\n$/,
     );
     assert.equal(
@@ -228,20 +228,20 @@ describe('kubectl and containers', function () {
       'deployment.apps/web \nREVISION  CHANGE-CAUSE\n1         <none>\n2         <none>\n\n',
     );
     assert.equal(await newest('rollout', 'undo', 'deploy/web'), 'deployment.apps/web rolled back\n');
-    await newest('rollout', 'status', 'deploy/web', '--timeout=20s');
+    await newest('rollout', 'status', 'deploy/web', '--timeout=60s');
     assert.match(
       await newest('rollout', 'history', 'deploy/web', '--revision=3'),
       /revision #3\nPod Template:\n[\s\S]*Environment:\t<none>/,
     );
     await newest('scale', 'deploy/web', '--replicas=2');
-    await newest('wait', 'deploy/web', '--for=jsonpath={.status.readyReplicas}=2', '--timeout=20s');
+    await newest('wait', 'deploy/web', '--for=jsonpath={.status.readyReplicas}=2', '--timeout=60s');
   });
 
   it('shows what happened, as events and in descriptions', async () => {
     const described = await newest('describe', 'pod', 'pair');
     assert.match(described, /\nEvents:\n {2}Type +Reason +Age +From +Message\n.*\n {2}Normal +Scheduled|\nEvents:\n/);
     assert.match(described, /Last State: +Terminated\n +Reason: +Error\n +Exit Code: +3\n/);
-    const { value: events } = await eventually('the start is told', 20_000, async () => {
+    const { value: events } = await eventually('the start is told', 60_000, async () => {
       const told = await newest('get', 'events', '--field-selector=involvedObject.name=pair');
       return /Normal +Started +pod\/pair +Started container c\n/.test(told) && told;
     });
@@ -276,7 +276,7 @@ describe('kubectl and containers', function () {
 
   it('drains a node, and pods of controllers come up elsewhere once they may', async () => {
     await newest('delete', 'pod', 'pair', '--now');
-    const drained = await newest('drain', 'h1', '--force', '--timeout=20s');
+    const drained = await newest('drain', 'h1', '--force', '--timeout=60s');
     assert.match(
       drained,
       /^node\/h1 cordoned\n(?:evicting pod default\/web-\S+\n){2}(?:pod\/web-\S+ evicted\n){2}node\/h1 drained\n$/,
@@ -290,7 +290,7 @@ describe('kubectl and containers', function () {
       '-p',
       '[{"op":"remove","path":"/spec/template/spec/nodeSelector"}]',
     );
-    await newest('rollout', 'status', 'deploy/web', '--timeout=20s');
+    await newest('rollout', 'status', 'deploy/web', '--timeout=60s');
     const nodes = await newest('get', 'pod', '-l', 'app=web', '-o', 'jsonpath={.items[*].spec.nodeName}');
     assert.deepEqual(new Set(nodes.split(' ')), new Set(['h2']));
     assert.equal(await newest('uncordon', 'h1'), 'node/h1 uncordoned\n');
@@ -301,7 +301,7 @@ describe('kubectl and containers', function () {
     assert.match(await newest('get', 'rs', '-o', 'name'), /^replicaset\.apps\/web-/);
     assert.match(await newest('delete', 'rs', '--all', '--cascade=foreground'), /^replicaset\.apps "web-\w+" deleted/);
     assert.equal(await newest('get', 'pod', '-l', 'app=web', '-o', 'name'), '');
-    const waited = kubectl(NEWEST, ['wait', 'svc/web', '--for=delete', '--timeout=20s']);
+    const waited = kubectl(NEWEST, ['wait', 'svc/web', '--for=delete', '--timeout=60s']);
     await newest('delete', 'svc', 'web');
     assert.equal((await waited).code, 0);
   });

@@ -8,6 +8,9 @@ import { dirname } from 'node:path';
 import { run, type Result, type RunOptions } from './command.js';
 import { findProgram } from './find-program.js';
 
+/** Set by `scripts/release-check kubectl`. */
+export const EVERY_VERSION = process.env['SKEIN_EVERY_KUBECTL'] === '1';
+
 const onPath = findProgram('kubectl');
 const named = (version: string) => findProgram(`kubectl.${version}`, onPath ? [dirname(realpathSync(onPath))] : []);
 
@@ -29,6 +32,10 @@ export function kubectlVersions(...wanted: string[]): string[] {
   const fallback = installed.length === 0 ? versionOnPath() : undefined;
   return fallback === undefined ? installed : [fallback];
 }
+
+/** The first and the last of those; all of them in `scripts/release-check kubectl`. */
+export const outerKubectlVersions = (...wanted: string[]): string[] =>
+  kubectlVersions(...wanted).filter((_, at, { length }) => EVERY_VERSION || at === 0 || at === length - 1);
 
 /** What `kubectl` means in tests: the version whose output they expect, if it is installed. */
 export const defaultKubectl: string | undefined = named('1.32') ?? named('1.33') ?? onPath;

@@ -25,15 +25,18 @@ import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import { ADMIN, ClusterCa } from '../../../src/security/ca/authority.js';
 import type { SpawnFront } from '../../../src/control/apiserver/front/front-thread.js';
 import { MemoryStore } from '../../../src/testing/memory-store.js';
-import { kubectlOf, kubectlVersions } from '../../e2e/harness/kubectl.js';
+import { EVERY_VERSION, kubectlOf, outerKubectlVersions } from '../../e2e/harness/kubectl.js';
 
 const kubectls = (...versions: string[]) =>
-  kubectlVersions(...versions).map((version) => ({ version, path: kubectlOf(version) ?? '' }));
+  outerKubectlVersions(...versions).map((version) => ({ version, path: kubectlOf(version) ?? '' }));
 
 export const ALL_KUBECTLS = kubectls('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33', '1.34', '1.35', '1.36');
 
 /** The oldest and the newest. */
 export const KUBECTLS = kubectls('1.27', '1.33');
+
+/** For long suites about the server: the newest, and in `scripts/release-check kubectl` the oldest too. */
+export const MAIN_KUBECTLS = EVERY_VERSION ? KUBECTLS : KUBECTLS.slice(-1);
 
 export interface Result {
   readonly code: number;

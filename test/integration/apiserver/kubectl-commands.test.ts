@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { CONFIGMAPS, DEPLOYMENTS, PODS } from '../../../src/api/resource.js';
-import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
+import { isPresent, MAIN_KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { play, type Step } from './kubectl-script.js';
 import { ACCESS, CHANGING, DELETING, DISCOVERY, POD, READING, WRITING } from './kubectl-sessions.js';
 
@@ -17,7 +17,7 @@ const READY = [
   { type: 'Progressing', status: 'True', reason: 'NewReplicaSetAvailable' },
 ];
 
-for (const kubectl of KUBECTLS) {
+for (const kubectl of MAIN_KUBECTLS) {
   describe(`the commands of kubectl ${kubectl.version}`, function () {
     this.timeout(60_000);
     let cluster: TestCluster;

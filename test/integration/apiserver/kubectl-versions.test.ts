@@ -1,4 +1,4 @@
-/** What the versions of kubectl do differently on the wire, by all of them: schemas, discovery, bodies, generators, watches. */
+/** What the versions of kubectl do differently on the wire: schemas, discovery, bodies, generators, watches. */
 import { ALL_KUBECTLS, isPresent, startCluster, type TestCluster } from './cluster.js';
 import { play, type Step } from './kubectl-script.js';
 

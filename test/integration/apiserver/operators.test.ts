@@ -3,7 +3,7 @@
  * several hundred kilobytes, which no annotation can hold.
  */
 import assert from 'node:assert/strict';
-import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
+import { isPresent, MAIN_KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { play, type Step } from './kubectl-script.js';
 
 const OPERATOR = `apiVersion: v1
@@ -304,7 +304,7 @@ const SECOND: readonly Step[] = [
   },
 ];
 
-for (const kubectl of KUBECTLS) {
+for (const kubectl of MAIN_KUBECTLS) {
   describe(`operators, installed with kubectl ${kubectl.version}`, function () {
     this.timeout(60_000);
     let cluster: TestCluster;

@@ -14,7 +14,7 @@ import { CLUSTERROLES, DEFAULT_POLICY } from '../../../src/control/controllers/b
 import { clusterRoleAggregationController } from '../../../src/control/controllers/clusterroleaggregation/controller.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
-import { KUBECTLS, startCluster, type Result, type TestCluster } from './cluster.js';
+import { MAIN_KUBECTLS, startCluster, type Result, type TestCluster } from './cluster.js';
 import { skipWithout } from './kubectl-runs.js';
 
 /** Runs the controllers of the policy until there is nothing left to write. */
@@ -72,7 +72,7 @@ async function signIn(cluster: TestCluster, { name, groups = [] }: Person, path:
   };
 }
 
-for (const { version, path } of KUBECTLS) {
+for (const { version, path } of MAIN_KUBECTLS) {
   describe(`who may what, with kubectl ${version}`, function () {
     this.timeout(90_000);
     let cluster: TestCluster;

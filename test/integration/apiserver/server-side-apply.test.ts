@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../../src/api/object.js';
-import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
+import { MAIN_KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { kubectlRuns, skipWithout } from './kubectl-runs.js';
 
 const deployment = (replicas: number | undefined, image = 'nginx:1', more = '') => `apiVersion: apps/v1
@@ -17,7 +17,7 @@ ${more}`;
 const configMap = (data: Record<string, string>) =>
   `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\ndata: ${JSON.stringify(data)}\n`;
 
-for (const { version, path } of KUBECTLS) {
+for (const { version, path } of MAIN_KUBECTLS) {
   describe(`server-side apply by kubectl ${version}`, function () {
     this.timeout(60_000);
     let cluster: TestCluster;

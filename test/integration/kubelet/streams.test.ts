@@ -2,7 +2,7 @@
 import './lab-name.js';
 import assert from 'node:assert/strict';
 import { useCluster } from '../../e2e/harness/cluster.js';
-import { kubectlOf, kubectlVersions } from '../../e2e/harness/kubectl.js';
+import { kubectlOf, outerKubectlVersions } from '../../e2e/harness/kubectl.js';
 import { eventually } from '../../e2e/harness/wait.js';
 
 const MEGABYTES_6 = 6_000_000;
@@ -30,7 +30,7 @@ describe('streams of a kubelet', function () {
     });
   });
 
-  for (const version of kubectlVersions('1.27', '1.30', '1.33')) {
+  for (const version of outerKubectlVersions('1.27', '1.30', '1.33')) {
     describe(`with kubectl ${version}`, () => {
       const program = kubectlOf(version);
       before(function () {
