@@ -7,7 +7,7 @@ import { note } from './harness/report.js';
 import { eventually } from './harness/wait.js';
 
 describe('machines that move', function () {
-  this.timeout(120_000);
+  this.timeout(180_000);
   const cluster = useCluster(2, { agents: false });
   const elsewhere = (host: number, shift: number) =>
     cluster.agent(host).address.replace(/\d+$/, (last) => String(Number(last) + shift));
@@ -42,7 +42,7 @@ describe('machines that move', function () {
     const [old, now] = [cluster.agent(2).address, elsewhere(2, 10)];
     const { uid } = (await (await cluster.api(1)).get('/api/v1/namespaces/moving/pods/talker')).metadata;
     await move(2, now);
-    const { tookMs } = await eventually('kubectl is served at the new address', 20_000, async () => {
+    const { tookMs } = await eventually('kubectl is served at the new address', 60_000, async () => {
       const { code } = await kubectl(cluster.agent(2).kubeconfig, now, ['get', 'nodes']);
       return code === 0;
     });
@@ -55,7 +55,7 @@ describe('machines that move', function () {
     assert.equal(status.code, 0, `${program}: ${status.stderr}`);
     assert.match(status.stdout, new RegExp(now.replaceAll('.', '\\.')));
     for (const at of [1, 2]) {
-      await eventually('the node has its new address', 20_000, async () => {
+      await eventually('the node has its new address', 60_000, async () => {
         const wide = await cluster.kubectlMust(at, ['get', 'nodes', '-o', 'wide']);
         assert(wide.includes(` ${now} `) && !wide.includes(` ${old} `), wide);
         return true;

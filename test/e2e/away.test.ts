@@ -37,7 +37,7 @@ const pod = (name: string) => ({
 });
 
 describe('a machine whose agent or engine is away for a moment', function () {
-  this.timeout(120_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
   let api: Api;
   let ip: string;
@@ -62,7 +62,7 @@ describe('a machine whose agent or engine is away for a moment', function () {
     const before = await api.get(`${PODS}/kept`);
     const written = await starts();
     await cluster.agent(2).kill();
-    await eventually('its node is not ready', 10_000, async () => (await ready('/api/v1/nodes/h2')) === 'Unknown');
+    await eventually('its node is not ready', 20_000, async () => (await ready('/api/v1/nodes/h2')) === 'Unknown');
     await sleep(AWAY_MS);
     assert(await serves(), 'its Service goes on');
     const { stdout, stderr } = await cluster.lab.exec(2, ['node', '-e', LOOKUP]);

@@ -26,7 +26,7 @@ import { eventually } from './harness/wait.js';
 const NAMESPACE = 'default';
 
 describe('the JavaScript client library', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
   let config: KubeConfig;
   let core: CoreV1Api;
@@ -56,7 +56,7 @@ describe('the JavaScript client library', function () {
         },
       },
     });
-    await eventually('the pod runs', 15_000, async () => {
+    await eventually('the pod runs', 60_000, async () => {
       return (await core.readNamespacedPod({ name: 'talker', namespace: NAMESPACE })).status?.phase === 'Running';
     });
   });
@@ -79,9 +79,9 @@ describe('the JavaScript client library', function () {
       namespace: NAMESPACE,
       body: { metadata: made.metadata ?? metadata, data: { a: '2' } },
     });
-    await eventually('the update is seen', 5_000, () => Promise.resolve(seen.includes('update informed 2')));
+    await eventually('the update is seen', 20_000, () => Promise.resolve(seen.includes('update informed 2')));
     await core.deleteNamespacedConfigMap({ name: 'informed', namespace: NAMESPACE });
-    await eventually('the deletion is seen', 5_000, () => Promise.resolve(seen.includes('delete informed 2')));
+    await eventually('the deletion is seen', 20_000, () => Promise.resolve(seen.includes('delete informed 2')));
     assert.equal(failures, 0);
     await informer.stop();
     assert.deepEqual(seen, ['add informed 1', 'update informed 2', 'delete informed 2']);
@@ -178,7 +178,7 @@ describe('the JavaScript client library', function () {
       },
     });
     const stop = await new Log(config).log(NAMESPACE, 'talker', 'c', into, { follow: true });
-    await eventually('the log arrives', 5_000, () => Promise.resolve(said.includes('started')));
+    await eventually('the log arrives', 20_000, () => Promise.resolve(said.includes('started')));
     stop.abort();
   });
 
@@ -194,7 +194,7 @@ describe('the JavaScript client library', function () {
       let answer = '';
       socket.on('data', (part: Buffer) => (answer += part.toString()));
       socket.write('GET /index.html HTTP/1.0\r\n\r\n');
-      await eventually('the pod answers', 5_000, () => Promise.resolve(answer.includes('served')));
+      await eventually('the pod answers', 20_000, () => Promise.resolve(answer.includes('served')));
       socket.destroy();
     } finally {
       server.close();

@@ -64,7 +64,7 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view }
 const SHELF = '/api/v1/namespaces/default/configmaps/shelf';
 
 describe('the dashboard', function () {
-  this.timeout(120_000);
+  this.timeout(180_000);
   const program = chromiumProgram();
   if (program === undefined) {
     before(function () {
@@ -221,7 +221,7 @@ data: { tea: black }`);
     await button('Apply').click();
     // The page says so; what it said before may still be there.
     await page.getByText('1 object applied').last().waitFor();
-    await eventually('the state of before is back', 5_000, async () => {
+    await eventually('the state of before is back', 20_000, async () => {
       const { data } = await (await cluster.api(1)).get(SHELF);
       return data.tea === 'green';
     });
@@ -278,7 +278,7 @@ data: { tea: black }`);
     await page.getByText('oolong').waitFor();
     await assertAccessible(page, 'Conflicts');
     await button('Use this instead').click();
-    await eventually('the other value is back', 5_000, async () => {
+    await eventually('the other value is back', 20_000, async () => {
       return (await (await cluster.api(3)).get(SHELF)).data.tea === 'white';
     });
   });

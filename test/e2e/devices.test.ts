@@ -92,7 +92,11 @@ describe('devices', function () {
     assert.equal(await numbersOf('claiming', '/dev/gpu'), '1:7');
     assert.doesNotMatch(await must('exec', 'offered', '--', 'ls', '/dev'), /widget|gpu/);
     assert.match(await must('get', 'resourceclaims'), /claiming-gpu-\w{5} +allocated,reserved/);
-    const health = (await get('plugged')).status?.containerStatuses?.[0]?.allocatedResourcesStatus;
+    const { value: health } = await eventually(
+      'its health is reported',
+      60_000,
+      async () => (await get('plugged')).status?.containerStatuses?.[0]?.allocatedResourcesStatus,
+    );
     assert.deepEqual(health, [
       { name: 'example.com/widget', resources: [{ resourceID: 'widget', health: 'Healthy' }] },
     ]);

@@ -11,7 +11,7 @@ const PODS = `/api/v1/namespaces/${NAMESPACE}/pods`;
 const SERVICES = `/api/v1/namespaces/${NAMESPACE}/services`;
 
 describe('IPv6 on real hosts', function () {
-  this.timeout(120_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
 
   const startPod = async (name: string, nodeName: string): Promise<string[]> => {
@@ -48,7 +48,7 @@ describe('IPv6 on real hosts', function () {
     await cluster.agent(2).stop();
     await cluster.agent(2).start('--ipv6-prefix', 'auto');
     await cluster.allReady();
-    await eventually('both nodes have an IPv6 address', 20_000, async () => {
+    await eventually('both nodes have an IPv6 address', 60_000, async () => {
       const nodes = await (await cluster.api(1)).list('/api/v1/nodes');
       return nodes.every(({ status }) => status.addresses.some(({ address }: Json) => address.includes(':')));
     });
@@ -73,7 +73,7 @@ describe('IPv6 on real hosts', function () {
     const [, address] = given.clusterIPs;
     const isPod = (text: string) => /^(a|b)$/.test(text.trim());
     for (const from of ['a', 'b']) {
-      await eventually('the Service answers', 10_000, async () => isPod(await get(from, `http://[${address}]/`)));
+      await eventually('the Service answers', 20_000, async () => isPod(await get(from, `http://[${address}]/`)));
     }
     assert.match(await inPod('a', 'nslookup', `both.${NAMESPACE}.svc.cluster.local`), new RegExp(`${address}\\b`));
     assert.doesNotMatch(await inPod('a', 'nslookup', `one.${NAMESPACE}.svc.cluster.local`), /Address.*: fd/);
@@ -109,14 +109,14 @@ describe('IPv6 on real hosts', function () {
         metadata: { name },
         spec: { type: 'LoadBalancer', selector: { app: 'web' }, ports, ...families },
       });
-      await eventually(`${name} has its addresses`, 10_000, async () => {
+      await eventually(`${name} has its addresses`, 20_000, async () => {
         const { status } = await api.get(`${SERVICES}/${name}`);
         const ips = (status.loadBalancer.ingress ?? []).map(({ ip }: Json) => ip);
         return JSON.stringify(ips) === JSON.stringify(wanted);
       });
       for (const ip of wanted) {
         const host = ip.includes(':') ? `[${ip}]` : ip;
-        await eventually(`${name} answers at ${ip}`, 10_000, async () =>
+        await eventually(`${name} answers at ${ip}`, 20_000, async () =>
           /^(a|b|old)$/.test((await get('a', `http://${host}:${port}/`)).trim()),
         );
       }
@@ -138,7 +138,7 @@ describe('IPv6 on real hosts', function () {
     const spec = { type: 'LoadBalancer', selector: { app: 'web' }, ports: [{ port: 80, targetPort: 8080 }] };
     const dual = { ...spec, ipFamilyPolicy: 'RequireDualStack' };
     await (await cluster.api(1)).call('POST', SERVICES, { metadata: { name: 'own' }, spec: dual });
-    const { value } = await eventually('it has both', 10_000, async () => {
+    const { value } = await eventually('it has both', 20_000, async () => {
       const { status } = await (await cluster.api(1)).get(`${SERVICES}/own`);
       return status.loadBalancer.ingress?.map(({ ip }: Json) => ip) as string[] | undefined;
     });
@@ -147,7 +147,7 @@ describe('IPv6 on real hosts', function () {
       const { stdout } = await run('curl', ['-gsS', '-m', '1', 'http://[fd99::201]/']);
       return /^(a|b)$/.test(stdout.trim());
     };
-    await eventually('it answers', 10_000, answers);
+    await eventually('it answers', 20_000, answers);
     const holders = async () => {
       const shown = await Promise.all(
         [1, 2].map((host) => cluster.lab.exec(host, ['ip', '-6', 'addr', 'show', 'eth0'])),

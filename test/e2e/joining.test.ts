@@ -1,5 +1,7 @@
 /** Who may join, and what an agent says when it cannot start. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -11,7 +13,7 @@ import { run, type Result } from './harness/command.js';
 import { eventually } from './harness/wait.js';
 
 describe('joining a cluster', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   const cluster = useCluster(2, { agents: false });
 
   before('the first agent founds', async () => {
@@ -23,7 +25,7 @@ describe('joining a cluster', function () {
   const agentEnds = (host: number, dataDir: string, ...flags: string[]): Promise<Result> => {
     const agent = cluster.agent(host);
     const { program, args, env } = agent.skein('agent', ...agent.flags(dataDir), ...flags);
-    return run(program, args, { env, timeoutMs: 30_000 });
+    return run(program, args, { env, timeoutMs: 90_000 });
   };
   const assertOneLine = ({ code, stderr }: Result, expected: RegExp) => {
     assert(code !== 0 && code !== 124, `ended with ${code}: ${stderr}`);
@@ -130,10 +132,10 @@ describe('joining a cluster', function () {
         'none',
       ];
       const { program, args, env } = agent.skein('agent', ...agent.flags(dataDir), ...ports);
-      const { spawn } = await import('node:child_process');
       const other = spawn(program, args, { env: { ...process.env, ...env }, stdio: 'ignore' });
+      const ended = once(other, 'exit');
       try {
-        const { value: token } = await eventually('the other cluster makes a token', 20_000, async () => {
+        const { value: token } = await eventually('the other cluster makes a token', 60_000, async () => {
           const made = agent.skein('token', 'create', '--data-dir', dataDir);
           const { code, stdout } = await run(made.program, made.args, { env: made.env });
           return code === 0 && stdout.trim();
@@ -144,6 +146,7 @@ describe('joining a cluster', function () {
         );
       } finally {
         other.kill('SIGKILL');
+        await ended;
       }
     });
   });

@@ -40,12 +40,16 @@ describe('two homes and a witness in a cloud', function () {
     await witness.start('--witness');
     await inOneView(cluster, [1, 3], 3);
     for (const host of [1, 3]) {
-      const namespaces = await (await cluster.api(host)).list('/api/v1/namespaces');
-      const names = namespaces.map(({ metadata }) => String(metadata.name));
-      assert.deepEqual(
-        names.filter((name) => name.startsWith('from-')),
-        ['from-1', 'from-3'],
-      );
+      // The partitions merge after they have met.
+      await eventually(`h${host} has the writes of both`, 90_000, async () => {
+        const namespaces = await (await cluster.api(host)).list('/api/v1/namespaces');
+        const names = namespaces.map(({ metadata }) => String(metadata.name));
+        assert.deepEqual(
+          names.filter((name) => name.startsWith('from-')),
+          ['from-1', 'from-3'],
+        );
+        return true;
+      });
     }
   });
 });

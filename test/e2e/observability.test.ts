@@ -64,7 +64,7 @@ const withTargets = (config: PrometheusConfig, found: Readonly<Record<string, re
 });
 
 describe('what collectors see of a cluster', function () {
-  this.timeout(90_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
 
   before('a pod speaks on each host', async () => {
@@ -88,7 +88,7 @@ describe('what collectors see of a cluster', function () {
     }
     for (const host of [1, 2]) {
       const log = join(cluster.agent(host).dataDir, 'log/containers');
-      await eventually(`the log of talker-${host} is kept`, 20_000, async () => {
+      await eventually(`the log of talker-${host} is kept`, 60_000, async () => {
         const name = (await readdir(log)).find((one) => one.startsWith(`talker-${host}_default_c-`));
         const lines = (await readFile(join(log, name as string), 'utf8')).split('\n');
         assert.match(lines[1] as string, new RegExp(`^\\d{4}-\\S+Z stdout F ${host} ends$`));
@@ -180,7 +180,7 @@ describe('what collectors see of a cluster', function () {
         'sum(kubeproxy_sync_proxy_rules_duration_seconds_count{job="kube-proxy"})',
       ];
       for (const query of asked) {
-        await eventually(query, 15_000, async () => {
+        await eventually(query, 60_000, async () => {
           const [value = 0] = await ask(query);
           assert.ok(value > 0, `${query}: ${value}`);
           return true;

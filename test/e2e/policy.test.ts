@@ -11,7 +11,7 @@ const SERVICES = '/api/v1/namespaces/default/services';
 const JOBS = 6;
 
 describe('NetworkPolicies on two hosts', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   const cluster = useCluster(2);
   /** The Service's address. */
   let service = '';
@@ -38,8 +38,7 @@ describe('NetworkPolicies on two hosts', function () {
     return status.conditions.find(({ type }: { type: string }) => type === 'Ready');
   };
 
-  before(async function () {
-    this.timeout(60_000);
+  before(async () => {
     const api = await cluster.api(1);
     const { spec } = await api.call('POST', SERVICES, {
       metadata: { name: 'web' },
@@ -55,7 +54,7 @@ describe('NetworkPolicies on two hosts', function () {
   it('refuses everything to pods that a policy isolates, but not to the probes of their host', async () => {
     const ready = await readiness();
     await apply('deny-all', { podSelector: {}, policyTypes: ['Ingress'] });
-    await eventually('the server is out of reach', 10_000, async () => !(await reaches('stranger')));
+    await eventually('the server is out of reach', 20_000, async () => !(await reaches('stranger')));
     const { code } = await cluster.lab.exec(2, [
       'curl',
       '-sf',
@@ -109,6 +108,6 @@ describe('NetworkPolicies on two hosts', function () {
     assert.equal(await reaches('stranger'), false);
     const api = await cluster.api(2);
     for (const name of ['deny-all', 'jobs']) await api.call('DELETE', `${POLICIES}/${name}`);
-    await eventually('the server answers again', 10_000, () => reaches('stranger'));
+    await eventually('the server answers again', 20_000, () => reaches('stranger'));
   });
 });

@@ -67,9 +67,16 @@ describe('a removed peer', function () {
     });
   }
 
+  /** Its kubelet registers the Node some time after the peer has joined. */
+  const seesItsNode = () =>
+    eventually(
+      'its Node to be there, and shown to it',
+      WAIT_MS,
+      async () => (await statusWithCertificateOf(agent(3), agent(1))) === 200,
+    );
+
   it('ends, is missed by nobody, and its certificate counts no more', async () => {
-    const seesItsNode = async () => (await statusWithCertificateOf(agent(3), agent(1))) === 200;
-    await eventually('its Node to be there, and shown to it', WAIT_MS, seesItsNode);
+    await seesItsNode();
     assert.equal(await agent(1).skein(MAIN, 'peer', 'remove', 'peer-3'), 'peer "peer-3" removed; 2 registered');
     await eventually('the removed agent to end', WAIT_MS, () => Promise.resolve(!agent(3).running));
     assert.match(await agent(3).log, /this machine was removed from the cluster; to bring it back, empty .* new token/);
@@ -100,7 +107,7 @@ describe('a removed peer', function () {
       const { registered } = await agent(1).status();
       return registered.length === 3;
     });
-    assert.equal(await statusWithCertificateOf(agent(3), agent(1)), 200);
+    await seesItsNode();
   });
 
   it('that was away when it was removed is refused, and both sides say so', async () => {

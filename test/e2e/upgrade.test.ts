@@ -60,6 +60,7 @@ describe('a rolling upgrade', function () {
       await agent(n).stop();
       await agent(n).start(main);
       await Promise.all(agents.map((one) => one.ready(3)));
+      await eventually('20 writes', 60_000, () => Promise.resolve(load.count >= 20));
     } finally {
       const report = await load.stop();
       assert.equal(report.failed.length, 0, describeFailures(report));
@@ -76,7 +77,7 @@ describe('a rolling upgrade', function () {
     await restart(1, next.main);
     await restart(2, next.main);
     // What a peer says of itself comes with its next heartbeat.
-    await eventually('the third knows which builds the others are', 5_000, async () => {
+    await eventually('the third knows which builds the others are', 20_000, async () => {
       const { peers } = await agent(3).status();
       const seen = peers.map(({ name, formats, build }: Json) => [name, formats.newest, build ?? 'this'].join(' '));
       return seen.toSorted().join() === 'peer-1 2 next,peer-2 2 next,peer-3 1 this';

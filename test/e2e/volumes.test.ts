@@ -102,7 +102,7 @@ describe('a database on a volume with copies', function () {
     });
     await cluster.kubectlMust(1, ['rollout', 'restart', 'deployment/shared']);
     await cluster.rolledOut(1, 'default', 'shared', 60_000);
-    await eventually('four pods have written to one file', 10_000, async () => {
+    await eventually('four pods have written to one file', 60_000, async () => {
       const starts = await cluster.kubectlMust(1, ['exec', 'deployment/shared', '--', 'cat', '/data/starts']);
       return starts.trim().split('\n').length === 4;
     });
@@ -159,9 +159,16 @@ describe('a database on a volume with copies', function () {
     await cluster.kubectlMust(1, ['wait', 'pod/writer', '--for=condition=Ready', '--timeout=60s']);
     await write('first');
     await reads('first');
-    const asNobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', 'timeout', '2', 'nfs-cat'];
-    assert.equal((await cluster.lab.exec(client, [...asNobody, url(TUNNEL_PORT)])).stdout, '');
-    assert.equal((await cluster.lab.exec(1, [...asNobody, url(SERVER_PORT)])).stdout, '');
+    const asNobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
+    for (const [host, port] of [
+      [client, TUNNEL_PORT],
+      [1, SERVER_PORT],
+    ] as const) {
+      const { code, stdout, stderr } = await cluster.lab.exec(host, [...asNobody, 'nfs-cat', url(port)]);
+      assert.deepEqual([code, stdout], [10, ''], stderr);
+      assert.match(stderr, /^Failed to (mount|open)/);
+      assert.equal((await cluster.lab.exec(host, ['nfs-cat', url(port)])).stdout, 'first\n', 'root reads there');
+    }
 
     await write('last');
     await cluster.kubectlMust(1, ['cordon', 'h1']);

@@ -37,7 +37,7 @@ export async function libp2pPeer(
 }
 
 /** Waits in real time until the condition holds. */
-export async function until(condition: () => boolean, what: string, limitMs = 8000): Promise<void> {
+export async function until(condition: () => boolean, what: string, limitMs = 45_000): Promise<void> {
   const end = performance.now() + limitMs;
   while (!condition()) {
     if (performance.now() > end) throw new Error(`${what}: not within ${limitMs} ms`);

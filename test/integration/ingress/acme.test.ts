@@ -108,6 +108,7 @@ describe('certificates for Ingresses', function () {
     programs.push(
       spawn('pebble', ['-config', settings, '-dnsserver', names.server], {
         env: { ...process.env, PEBBLE_VA_NOSLEEP: '1' },
+        stdio: 'ignore',
       }),
     );
     await eventually(() => tlsAnswer(api));
@@ -149,7 +150,7 @@ describe('certificates for Ingresses', function () {
       assert.equal(certificateOf('web').checkHost('www.example.com'), 'www.example.com');
       assert.match(certificateOf('web').issuer, /Pebble/);
     });
-    assert.match(events(), /^CertificateIssued/m);
+    await eventually(() => assert.match(events(), /^CertificateIssued/m));
   });
 
   it('are got again with the account of before, whose address may have changed', async () => {

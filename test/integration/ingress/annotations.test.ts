@@ -220,6 +220,7 @@ describe('annotations of ingress-nginx by HAProxy', function () {
     const by = { 'canary-by-header': 'x-new', 'canary-by-cookie': 'new', 'canary-weight': '100' };
     await ingress('canary', 'canary.com', 'b', { canary: 'true', ...by });
     await eventually(async () => assert.equal(await bench.podOf('/', 'canary.com'), 'b1'));
+    await bench.settled();
   });
 
   after(async () => {

@@ -149,8 +149,14 @@ export class ProxyBench {
     return Number(/^Pid: (\d+)/m.exec(await this.runtime(conf`show info`))?.[1]);
   }
 
-  async stop(): Promise<void> {
+  /** As when the agent ends: HAProxy goes on, and nothing reloads or restarts it. */
+  async stopProxy(): Promise<void> {
     await this.proxy?.stop();
+    this.proxy = undefined;
+  }
+
+  async stop(): Promise<void> {
+    await this.stopProxy();
     await removeHaproxy(
       { clock: systemClock, command: launchedCommand },
       { directory: join(this.directory, 'proxy'), legacyDirectory: join(this.directory, 'legacy') },

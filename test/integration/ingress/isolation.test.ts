@@ -98,6 +98,7 @@ describe('Ingresses of several namespaces', function () {
       spec: { controller: 'skein.dev/ingress' },
     });
     await eventually(async () => assert.equal(await bench.podOf('/', 'alias.com'), 'b1'));
+    await bench.settled();
   });
 
   after(() => bench?.stop());

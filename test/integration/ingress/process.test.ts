@@ -145,6 +145,7 @@ describe('the HAProxy process', function () {
   });
 
   it('is removed with all its workers and connections', async () => {
+    await bench.stopProxy();
     await removeHaproxy(
       { clock: systemClock, command: launchedCommand },
       { directory: join(bench.directory, 'proxy') },

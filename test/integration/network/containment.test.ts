@@ -114,7 +114,7 @@ describe('faulty objects on a node', function () {
       );
       running.push(proxy);
       await proxy.start();
-      await until(() => events.size >= 5);
+      await until(async () => events.size >= 5 && (await served()).length > 0);
     });
 
     it('are served but for what is invalid, refused by iptables, or belongs to others', async () => {
@@ -185,7 +185,9 @@ describe('faulty objects on a node', function () {
     );
     running.push(enforcer);
     await enforcer.start();
-    await until(() => events.has('x/p'));
+    await until(
+      async () => events.has('x/p') && (await output('nft', 'list', 'ruleset')).includes('10.244.1.3 : jump'),
+    );
     assert.match(events.get('x/p') ?? '', /^RulesRejected: the policy isolates its pods and allows nothing/);
     const table = (await output('nft', 'list', 'table', 'inet', 'skein-policy')).replace(/\s+/g, ' ');
     const rulesOf = (ip: string) =>

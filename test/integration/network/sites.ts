@@ -27,7 +27,8 @@ import { MemoryMesh } from './memory-mesh.js';
 /** What every pod serves: many full packets of a text that routers look for. */
 export const SECRET = 'pod-secret';
 const PAGE = SECRET.repeat(5_000);
-const PATIENCE_MS = 60_000;
+/** Several rounds of hole punching, which pauses for up to 30 s. */
+const PATIENCE_MS = 120_000;
 
 /** Binds sockets in its namespace and hands them to its parent. */
 const SOCKET_MAKER = `process.on('message', ({ id, address, port }) => {

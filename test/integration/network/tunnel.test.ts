@@ -4,7 +4,7 @@ import { Sites } from './sites.js';
 
 function useSites(suite: Mocha.Suite, build: (sites: Sites) => Promise<void>): Sites {
   const sites = new Sites();
-  suite.timeout(180_000);
+  suite.timeout(300_000);
   suite.beforeAll(async function () {
     if (process.getuid?.() !== 0) {
       process.stderr.write('SKIPPED: needs root for network namespaces\n');

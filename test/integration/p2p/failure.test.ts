@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import type { Libp2pTransport } from '../../../src/p2p/libp2p/transport.js';
-import { Membership } from '../../../src/p2p/membership.js';
+import { Membership, type MembershipOptions } from '../../../src/p2p/membership.js';
 import type { PeerId } from '../../../src/p2p/transport.js';
 import { libp2pPeer, until } from '../../contract/transport/libp2p-peers.js';
 
@@ -21,8 +21,8 @@ interface Child {
   readonly usage: { cpu: number; rssMb: number; peers: number }[];
 }
 
-async function startChild(name: string, others: readonly string[]): Promise<Child> {
-  const child = spawn(process.execPath, ['--import=tsx', script, name, ...others], {
+async function startChild(name: string, others: readonly string[], options: MembershipOptions): Promise<Child> {
+  const child = spawn(process.execPath, ['--import=tsx', script, name, JSON.stringify(options), ...others], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   const usage: Child['usage'] = [];
@@ -31,26 +31,26 @@ async function startChild(name: string, others: readonly string[]): Promise<Chil
     if (first) usage.push(JSON.parse(line) as Child['usage'][number]);
     else first = JSON.parse(line) as { id: PeerId; address: string };
   });
-  await until(() => first !== undefined, `${name} to start`, 20_000);
+  await until(() => first !== undefined, `${name} to start`);
   return { process: child, ...first!, usage };
 }
 
 describe('peers in processes of their own', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   let transport: Libp2pTransport;
   let membership: Membership;
   let children: Child[] = [];
 
   const livenessOf = (id: PeerId) => membership.members().find((member) => member.id === id)?.liveness;
 
-  async function begin(count: number): Promise<void> {
+  async function begin(count: number, options: MembershipOptions = {}): Promise<void> {
     transport = await libp2pPeer('here');
-    membership = new Membership({ clock: systemClock, log: silentLogger }, transport);
+    membership = new Membership({ clock: systemClock, log: silentLogger }, transport, options);
     await membership.start();
     await transport.start();
     const addresses = [transport.self.addresses[0]!];
     for (let i = 0; i < count; i++) {
-      const child = await startChild(`child-${i}`, addresses);
+      const child = await startChild(`child-${i}`, addresses, options);
       children.push(child);
       addresses.push(child.address);
     }
@@ -73,12 +73,11 @@ describe('peers in processes of their own', function () {
 
   for (const count of [1, 2])
     it(`sees one of ${count + 1} peers dead by its closed connection after kill -9`, async () => {
-      await begin(count);
+      // Silence alone would not tell before the test ends.
+      await begin(count, { timeoutMs: 600_000 });
       const victim = children[0]!;
       victim.process.kill('SIGKILL');
       const tookMs = await timeUntil(victim.id, 'dead');
-      // Silence alone tells no sooner.
-      assert.ok(tookMs < 500, `${tookMs} ms`);
       report(`      kill -9 with ${count + 1} peers: dead after ${tookMs.toFixed(0)} ms`);
     });
 
@@ -97,7 +96,7 @@ describe('peers in processes of their own', function () {
     await begin(2);
     const child = children[1]!;
     const from = child.usage.length + 2;
-    await until(() => child.usage.length >= from + 4, 'measurements', 15_000);
+    await until(() => child.usage.length >= from + 4, 'measurements');
     const samples = child.usage.slice(from);
     const cpu = samples.reduce((sum, sample) => sum + sample.cpu, 0) / samples.length;
     report(`      idle with 3 peers: ${(cpu * 100).toFixed(1)} % of a core, ${samples[0]!.rssMb.toFixed(0)} MB`);

@@ -1,13 +1,17 @@
-/** A peer in a process of its own. Arguments: its name, then addresses of others. Prints its address, then its usage each second. */
+/** A peer in a process of its own. Arguments: its name, its options as JSON, then addresses of others. Prints its address, then its usage each second. */
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { Membership } from '../../../src/p2p/membership.js';
+import { Membership, type MembershipOptions } from '../../../src/p2p/membership.js';
 import { libp2pPeer } from '../../contract/transport/libp2p-peers.js';
 
 const say = (line: unknown) => process.stdout.write(`${JSON.stringify(line)}\n`);
-const [name = 'child', ...others] = process.argv.slice(2);
+const [name = 'child', options = '{}', ...others] = process.argv.slice(2);
 const transport = await libp2pPeer(name);
-const membership = new Membership({ clock: systemClock, log: silentLogger }, transport);
+const membership = new Membership(
+  { clock: systemClock, log: silentLogger },
+  transport,
+  JSON.parse(options) as MembershipOptions,
+);
 await membership.start();
 await transport.start();
 transport.addAddresses({ addresses: others });
