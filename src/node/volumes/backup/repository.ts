@@ -12,9 +12,11 @@ import {
   type StoredBackup,
 } from '../../../api/backups/catalog.js';
 import { BackupError, type Part } from '../../../api/backups/resources.js';
-import type { Bytes, FileContent } from '../../../host/piped-command.js';
+import type { Bytes, FileContent, PipedOptions } from '../../../host/piped-command.js';
 import type { Restic } from './restic.js';
 
+/** A stopping agent waits for it. */
+const CLEANUP_MS = 10_000;
 const SHORT_MS = 10 * 60_000;
 export const TRANSFER_MS = 12 * 3_600_000;
 const MAX_MANIFEST_BYTES = 16 * 2 ** 20;
@@ -59,7 +61,7 @@ export class Repository {
   async savePart(name: BackupName, file: string, content: Bytes): Promise<Part> {
     const meter = new Meter();
     const args = [...backupArguments(partTags(name)), '--stdin', `--stdin-filename=${file}`];
-    const snapshot = snapshotIn(await this.restic.run(args, { timeoutMs: TRANSFER_MS, input: meter.measure(content) }));
+    const snapshot = snapshotIn(await this.locked(args, { input: meter.measure(content) }));
     return { snapshot, file, bytes: meter.bytes, sha256: meter.sha256 };
   }
 
@@ -67,7 +69,7 @@ export class Repository {
   async commit(manifest: Manifest, others: Readonly<Record<string, FileContent>>): Promise<void> {
     const files = { ...others, [MANIFEST_FILE]: `${JSON.stringify(manifest, undefined, 2)}\n` };
     const args = [...backupArguments(manifestTags(manifest)), '--', ...Object.keys(files)];
-    snapshotIn(await this.restic.run(args, { timeoutMs: TRANSFER_MS, files }));
+    snapshotIn(await this.locked(args, { files }));
   }
 
   async manifestOf(backup: StoredBackup): Promise<Manifest> {
@@ -106,12 +108,29 @@ export class Repository {
 
   /** Takes the exclusive lock, so it fails while somebody else writes. */
   async forget(snapshots: readonly string[]): Promise<void> {
-    await this.restic.run(['forget', '--', ...snapshots], { timeoutMs: TRANSFER_MS });
+    await this.locked(['forget', '--', ...snapshots]);
   }
 
   /** Deletes the data that no snapshot uses. Without `repack` it needs next to no free space. */
   async prune(repack: boolean): Promise<void> {
-    await this.restic.run(['prune', ...(repack ? [] : ['--max-repack-size=0'])], { timeoutMs: TRANSFER_MS });
+    await this.locked(['prune', ...(repack ? [] : ['--max-repack-size=0'])]);
+  }
+
+  /**
+   * Runs a command that locks the repository. restic leaves its lock behind when it is killed, or interrupted while it takes the lock. Only
+   * this machine can tell that the lock's process is gone; for all others it prevents pruning for 30 minutes.
+   */
+  private async locked(args: readonly string[], options: Pick<PipedOptions, 'input' | 'files'> = {}): Promise<string> {
+    try {
+      return await this.restic.run(args, { ...options, timeoutMs: TRANSFER_MS });
+    } catch (error) {
+      // If this fails too, the lock expires.
+      await this.restic
+        .uninterrupted()
+        .run(['unlock'], { timeoutMs: CLEANUP_MS })
+        .catch(() => undefined);
+      throw error;
+    }
   }
 
   private async dump(snapshot: string, file: string, output: (content: Bytes) => Promise<void>): Promise<void> {

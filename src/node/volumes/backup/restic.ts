@@ -77,11 +77,16 @@ export class Restic {
 
   constructor(
     private readonly deps: ResticDeps,
-    target: TargetPlace,
+    private readonly target: TargetPlace,
     private readonly credentials: Credentials,
     private readonly signal: AbortSignal,
   ) {
     this.access = accessTo(target, credentials);
+  }
+
+  /** For cleaning up after an interruption. */
+  uninterrupted(): Restic {
+    return new Restic(this.deps, this.target, this.credentials, new AbortController().signal);
   }
 
   /** Resolves with its output unless that is streamed. Throws {@link BackupError}. */
