@@ -299,7 +299,7 @@ describe('links', function () {
 
     it('follows a key rotation, and then refuses the old key', async () => {
       const peer = world.cluster('b').peers[0]!;
-      const [old, unused] = [peer.tls, await token('b')];
+      const [old, unused] = [peer.tls, await admin('b').createToken({ ttlSeconds: 3_600 })];
       const next = await world.cluster('b').issue('b-0', await newCa('next'));
       const link = world.links('a').get('b')!;
       const pins = (count: number) => () => link.record.remote.ca.split('BEGIN').length - 1 === count;
