@@ -3,9 +3,10 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { HealthServers } from '../../../../src/node/proxy/health-servers.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { freePort } from '../../../support/ports.js';
 
 async function occupy() {
-  const server = createServer().listen(0, '127.0.0.1');
+  const server = createServer().listen(await freePort(), '127.0.0.1');
   await once(server, 'listening');
   return { port: (server.address() as AddressInfo).port, release: () => once(server.close(), 'close') };
 }

@@ -6,6 +6,7 @@ import { systemClock } from '../../../../../src/base/clock.js';
 import type { Command } from '../../../../../src/host/command.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { UserspaceProxier } from '../../../../../src/node/proxy/userspace/proxier.js';
+import { freePort } from '../../../../support/ports.js';
 import { endpoint, servicePort, stateOf } from '../states.js';
 
 /** Addresses of 127.0.0.0/8 are all on the machine already: only the calls are noted. */
@@ -64,14 +65,6 @@ describe('the userspace proxy', () => {
     await once(socket, 'listening');
     closing.push(() => socket.close());
     return socket.address().port;
-  }
-  async function freePort(): Promise<number> {
-    const server = createServer().listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const { port: free } = server.address() as AddressInfo;
-    server.close();
-    await once(server, 'close');
-    return free;
   }
   function dial(to = IP, at = port): Socket {
     const socket = connect({ host: to, port: at });
