@@ -51,6 +51,9 @@ const MAX_MESSAGE_BYTES = 4096;
 const LOG_TAIL_LINES = 80;
 const LOG_TAIL_BYTES = 2048;
 
+/** Actions that the next plan would have again, such as those for a deleted pod that a finalizer keeps. */
+const REPEATED: readonly Action['type'][] = ['note-backoff', 'clean', 'release'];
+
 export class PodWorker {
   private readonly starter: ContainerStarter;
   private readonly killer: ContainerKiller;
@@ -135,7 +138,7 @@ export class PodWorker {
         if (!observed.containers.some((one) => one.id === id) && known.size > 1_000) known.delete(id);
       }
     }
-    if (plan.actions.some(({ type }) => type !== 'note-backoff')) this.deps.again(state.uid);
+    if (plan.actions.some(({ type }) => !REPEATED.includes(type))) this.deps.again(state.uid);
     const none = observed.containers.length + observed.sandboxes.length === 0;
     return {
       requeueAfterMs: this.wakeAfter(state, plan.wakeAtMs),

@@ -208,6 +208,20 @@ describe('kubelet', () => {
     assert.deepEqual([sandboxes.length, containers.length], [0, 0]);
   });
 
+  it('is idle while a finalizer keeps a pod that has ended', async () => {
+    await create({});
+    await until(() => pod()?.status?.phase === 'Running');
+    await client.patch(PODS, 'default', 'p', 'merge', { metadata: { finalizers: ['example.com/keep'] } });
+    await client.delete(PODS, 'default', 'p');
+    await until(() => pod()?.metadata.deletionGracePeriodSeconds === 0);
+    await clock.advance(5_000);
+    const writes = client.writes(PODS).length;
+    await clock.advance(5_000);
+    assert.equal(client.writes(PODS).length, writes);
+    await client.patch(PODS, 'default', 'p', 'merge', { metadata: { finalizers: [] } });
+    await until(() => kubelet.list().length === 0);
+  });
+
   it('restarts a crashing container at once, then after 10 s and 20 s', async () => {
     programs = () => ({ exitAfterMs: 1, exitCode: 3 });
     await create({});
