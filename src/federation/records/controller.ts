@@ -16,12 +16,14 @@ import { isProviderSecret, providerFor, readProviders, type DnsProvider } from '
 import type { DnsZone } from '../../dns-providers/zone.js';
 import type { FederationEnvironment } from '../part.js';
 import { hostsOf } from './hosts.js';
-import { pointHost } from './point-host.js';
+import { markerOf, pointHost } from './point-host.js';
 
 type Environment = Omit<FederationEnvironment, 'links' | 'nodeName'>;
 
 /** Records that were right are read again after so long: somebody may have changed them. */
 const CHECK_MS = 300_000;
+/** After a change: a former home may have read the records just before it, and written them after. */
+const RECHECK_MS = 30_000;
 const RETRY_MS = 5_000;
 /** Hosts that failed are tried ever less often, down to this. */
 const MAX_RETRY_MS = 60_000;
@@ -96,6 +98,7 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
     const home = {
       protection: protection.spec.copyOf?.uid ?? protection.metadata.uid ?? '',
       epoch: protection.status?.epoch ?? 0,
+      created: protection.metadata.creationTimestamp ?? '',
     };
     const hosts = managedHosts(namespace);
     const zones = new Map<DnsProvider, DnsZone>();
@@ -118,9 +121,15 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
       try {
         const zone = zones.get(provider) ?? (await network.zone(provider));
         zones.set(provider, zone);
-        if ((await pointHost(zone, host, addresses, home)) === 'changed')
+        const result = await pointHost(zone, host, addresses, home);
+        if (result === 'superseded') {
+          const remedy = `if that cluster is gone, delete the TXT record ${markerOf(host)}`;
+          events.event(subject, 'Warning', 'DnsNotUpdated', `${host}: a later home has written it; ${remedy}`);
+        }
+        if (result === 'changed')
           events.event(subject, 'Normal', 'DnsUpdated', `${host} points to ${addresses.slice(0, 8).join(', ')}`);
-        next.set(host, { wanted, failures: 0, nextMs: clock.monotonicMs() + CHECK_MS });
+        const waitMs = result === 'changed' ? RECHECK_MS : CHECK_MS;
+        next.set(host, { wanted, failures: 0, nextMs: clock.monotonicMs() + waitMs });
       } catch (error) {
         const failures = (before?.wanted === wanted ? before.failures : 0) + 1;
         events.event(subject, 'Warning', 'DnsNotUpdated', `${host}: ${errorText(error)}`);

@@ -12,27 +12,36 @@ export interface Home {
   /** The same in both clusters. Epochs begin anew with each protection. */
   readonly protection: string;
   readonly epoch: number;
+  /** When the Protection was created. This orders two protections: a former home may return after the namespace was protected anew. */
+  readonly created: string;
 }
 
-const markerOf = (host: string) => (host.startsWith('*.') ? `_skein-wildcard${host.slice(1)}` : `_skein.${host}`);
+function isLater(marker: string, own: Home): boolean {
+  const fields = new URLSearchParams(marker.replaceAll(' ', '&'));
+  return fields.get('protection') === own.protection
+    ? Number(fields.get('epoch')) > own.epoch
+    : Date.parse(fields.get('created') ?? '') > Date.parse(own.created);
+}
+
+export const markerOf = (host: string) =>
+  host.startsWith('*.') ? `_skein-wildcard${host.slice(1)}` : `_skein.${host}`;
 
 export async function pointHost(
   zone: DnsZone,
   host: string,
   addresses: readonly IpAddress[],
-  { protection, epoch }: Home,
+  home: Home,
 ): Promise<'changed' | 'unchanged' | 'superseded'> {
   const ofFamily = (family: string) => addresses.filter((one) => ipFamilyOf(one) === family).slice(0, MAX_ADDRESSES);
-  const prefix = `protection=${protection} epoch=`;
+  const marker = `protection=${home.protection} epoch=${home.epoch} created=${home.created}`;
   const changes: RecordChange[] = [
-    { action: 'replace', name: markerOf(host), type: 'TXT', values: [`${prefix}${epoch}`] },
+    { action: 'replace', name: markerOf(host), type: 'TXT', values: [marker] },
     { action: 'replace', name: host, type: 'A', values: ofFamily('IPv4') },
     { action: 'replace', name: host, type: 'AAAA', values: ofFamily('IPv6') },
   ];
   const present: string[][] = [];
   for (const { name, type } of changes) present.push(await zone.read(name, type));
-  if (present[0]?.some((text) => text.startsWith(prefix) && Number(text.slice(prefix.length)) > epoch))
-    return 'superseded';
+  if (present[0]?.some((text) => isLater(text, home))) return 'superseded';
   if (changes.every(({ values }, i) => String(values.toSorted()) === String(present[i]?.toSorted())))
     return 'unchanged';
   await zone.apply(changes);

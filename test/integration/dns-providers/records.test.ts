@@ -72,9 +72,20 @@ describe('the DNS records of a protected namespace', function () {
     await pointsTo('www', '192.0.2.2');
 
     // Hosts are written in the order of their names.
-    await cluster(serving(1), (client) => client.seed(INGRESSES, ingress('shop', '192.0.2.1', 'www', 'zzz')));
+    const former = await cluster(serving(1), (client) =>
+      client.seed(INGRESSES, ingress('shop', '192.0.2.1', 'www', 'zzz')),
+    );
     await pointsTo('zzz', '192.0.2.1');
     assert.deepEqual(await names.resolve('www.example.com', 'A'), ['192.0.2.2']);
+    await eventually(() =>
+      assert.match(
+        former
+          .all<Event>(EVENTS)
+          .map(({ message }) => message)
+          .join(),
+        /a later home has written it/,
+      ),
+    );
   });
 
   it('are those of Ingresses, Gateways, routes and Services, at external addresses, and of no other namespace', async () => {
@@ -128,15 +139,20 @@ describe('the DNS records of a protected namespace', function () {
     assert.deepEqual(await names.resolve('www.example.com', 'AAAA'), ['2001:db8::7']);
   });
 
-  it('are written only when they differ, and by a new protection whatever the epoch of the old', async () => {
+  it('are written only when they differ, and by the newest protection whatever the epochs', async () => {
     const [provider] = readProviders([providerSecret(names.secretData('*'))]).valid;
     assert.ok(provider);
     const zone = await dnsNetwork(base).zone(provider);
-    const point = (protection: string, epoch: number) =>
-      pointHost(zone, 'www.example.com', [requireAddress('192.0.2.1')], { protection, epoch });
+    const created = { a: '2026-01-01T00:00:00Z', b: '2026-01-02T00:00:00Z' };
+    const point = (protection: 'a' | 'b', epoch: number) =>
+      pointHost(zone, 'www.example.com', [requireAddress('192.0.2.1')], {
+        protection,
+        epoch,
+        created: created[protection],
+      });
     assert.deepEqual(
-      [await point('a', 10), await point('a', 10), await point('a', 9), await point('b', 1)],
-      ['changed', 'unchanged', 'superseded', 'changed'],
+      [await point('a', 10), await point('a', 10), await point('a', 9), await point('b', 1), await point('a', 11)],
+      ['changed', 'unchanged', 'superseded', 'changed', 'superseded'],
     );
   });
 });
