@@ -32,7 +32,7 @@ export function protectedData(environment: FederationEnvironment, { request, reg
   return {
     offer: (scope, claims, final) => volumes.offer(scope, claims, final),
     follow: (scope, claims) => volumes.follow(scope, claims),
-    demote: (scope) => volumes.demote(scope),
+    demote: (scope, protectionId) => volumes.demote(scope, protectionId),
     prefetch: (namespace, references, pullSecrets) => images.prefetch(namespace, references, pullSecrets),
     promote(scope, claims) {
       images.forget(scope.namespace);

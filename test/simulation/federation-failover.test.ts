@@ -5,12 +5,13 @@ import {
   DEPLOYMENTS,
   LEASES,
   PERSISTENTVOLUMECLAIMS,
+  PODS,
   SECRETS,
   SERVICES,
   STATEFULSETS,
 } from '../../src/api/resource.js';
 import { WITNESS, type SimSite } from '../../src/testing/sim-federation.js';
-import { EXCLUSIVE, SHOP, within, World } from './federation/world.js';
+import { EXCLUSIVE, object, SHOP, SHOP_OBJECTS, template, within, World } from './federation/world.js';
 
 const SMALL = { a: 1, b: 1 };
 const phaseOf = (world: World, site: SimSite) => world.protection(site)?.status?.phase;
@@ -18,6 +19,11 @@ const uidsIn = (world: World, site: SimSite) =>
   [DEPLOYMENTS, STATEFULSETS, SECRETS, SERVICES, PERSISTENTVOLUMECLAIMS].flatMap((kind) =>
     world.list(site, kind).map(({ metadata }) => metadata.uid),
   );
+
+async function unprotectByForce(world: World, site: SimSite): Promise<void> {
+  await world.write(site, (client) => client.delete(PROTECTIONS, '', SHOP));
+  await world.write(site, (client) => client.patch(PROTECTIONS, '', SHOP, 'merge', { metadata: { finalizers: [] } }));
+}
 
 describe('a protected namespace', function () {
   this.timeout(300_000);
@@ -220,6 +226,72 @@ describe('a protected namespace', function () {
       b.volume.isCopying = true;
       await world.settleAt(b);
       assert.deepEqual(b.volume.rows, world.written);
+      world.assertNeverTwice();
+    }));
+
+  it('loses no object to a minority of the home that has not heard that the move was aborted', () =>
+    within(new World(13, { a: 3, b: 1 }), async (world) => {
+      const { a, clock } = world;
+      const slow = object('slow', { spec: template('slow').spec }, { finalizers: ['example.com/slow'] });
+      await world.open({}, [...SHOP_OBJECTS, [PODS, slow]]);
+      await world.settleAt(a);
+      await world.request(a, { to: 'Peer' });
+      await world.until('one pod is left', () => world.names(a, PODS).join() === 'slow');
+      const lone = a.sim.peers.find((peer) => peer !== a.sim.leader) ?? assert.fail();
+      const others = a.sim.peers.filter((peer) => peer !== lone);
+      const majority = a.cluster.clientOf(a.sim.leader ?? assert.fail());
+      a.sim.network.partition([[lone.id], others.map(({ id }) => id)]);
+      const move = { id: 'abort', to: 'Here', epoch: 1 };
+      await a.sim.until(majority.patch(PROTECTIONS, '', SHOP, 'merge', { spec: { move } }));
+      await clock.run(20_000);
+      for (const client of [majority, a.cluster.clientOf(lone)])
+        await a.sim.until(client.patch(PODS, SHOP, 'slow', 'merge', { metadata: { finalizers: [] } }));
+      await clock.run(10_000);
+      a.sim.network.heal();
+      await clock.run(10_000);
+      assert.deepEqual([world.names(a, SECRETS), world.names(a, SERVICES)], [['password'], ['web']]);
+      await world.settleAt(a);
+    }));
+
+  it('is not taken from a home that runs it by command, without a lease', () =>
+    within(new World(14, SMALL), async (world) => {
+      const { a, b, internet, clock } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      internet.cut('a', 'b');
+      internet.cut(WITNESS, 'a', true);
+      await world.until('the pods are stopped', () => world.running(a).length === 0);
+      await world.request(a, { to: 'Here', force: true });
+      await world.until('they run again', () => world.running(a).length === 3);
+      await clock.run(10_000);
+      internet.isolate('a');
+      await clock.run(45_000);
+      world.assertNeverTwice();
+      assert.match(world.message(b, SERVING), /^the home is silent, but .* enforce the lease$/);
+    }));
+
+  it('is not taken by a standby that has not heard that the protection was ended by force', () =>
+    within(new World(15, SMALL), async (world) => {
+      await world.open(EXCLUSIVE);
+      await world.settleAt(world.a);
+      world.internet.cut('a', 'b');
+      await unprotectByForce(world, world.a);
+      await world.clock.run(45_000);
+      world.assertNeverTwice();
+      assert.equal(world.running(world.a).length, 3);
+    }));
+
+  it('does not start in a former home that returns after the protection was ended by force', () =>
+    within(new World(16, SMALL), async (world) => {
+      const { a, b } = world;
+      await world.open(EXCLUSIVE);
+      await world.settleAt(a);
+      await world.powerOff(a);
+      await world.until('the failover', () => world.running(b).length === 3);
+      await unprotectByForce(world, b);
+      await world.clock.run(5_000);
+      await world.powerOn(a);
+      await world.until('it yields or runs', () => phaseOf(world, a) === 'Dormant' || world.running(a).length > 0);
       world.assertNeverTwice();
     }));
 

@@ -8,6 +8,7 @@ import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { STOP_MS } from '../../api/federation/fencing.js';
 import type { Operation, Outcome, Register } from './register.js';
+import { watchSuspension } from './suspension.js';
 
 export type Site = 'third' | 'peer' | 'own';
 
@@ -19,10 +20,16 @@ export interface Watched {
   readonly isFailing: boolean;
 }
 
+interface Renewal {
+  readonly epoch: number;
+  readonly sentMs: number;
+  readonly wasSuspended: () => boolean;
+}
+
 export class LeaseKeeper {
   private readonly seen = new Map<Site, { readonly register: Register | undefined; readonly sinceMs: number }>();
   private readonly failures = new Map<Site, string>();
-  private readonly renewed = new Map<Site, { readonly epoch: number; readonly sentMs: number }>();
+  private readonly renewed = new Map<Site, Renewal>();
 
   constructor(
     private readonly clock: Clock,
@@ -32,6 +39,7 @@ export class LeaseKeeper {
   /** Resolves with whether the site accepted it. Never rejects: see `failureAt`. */
   async apply(site: Site, operation: Operation): Promise<boolean> {
     const sentMs = this.clock.monotonicMs();
+    const wasSuspended = watchSuspension(this.clock);
     try {
       const { accepted, register } = await this.call(site, operation);
       this.failures.delete(site);
@@ -39,7 +47,8 @@ export class LeaseKeeper {
       if (!known || known.register?.version !== register?.version) {
         this.seen.set(site, { register, sinceMs: this.clock.monotonicMs() });
       }
-      if (accepted && operation.type === 'renew') this.renewed.set(site, { epoch: operation.epoch, sentMs });
+      if (accepted && operation.type === 'renew')
+        this.renewed.set(site, { epoch: operation.epoch, sentMs, wasSuspended });
       return accepted;
     } catch (error) {
       this.failures.set(site, errorText(error));
@@ -66,7 +75,7 @@ export class LeaseKeeper {
   leftMs(epoch: number, sites: readonly Site[] = ['third', 'peer']): number {
     const sent = sites
       .map((site) => this.renewed.get(site))
-      .map((one) => (one?.epoch === epoch ? one.sentMs : -Infinity));
+      .map((one) => (one?.epoch === epoch && !one.wasSuspended() ? one.sentMs : -Infinity));
     return Math.max(0, Math.max(...sent) + STOP_MS - this.clock.monotonicMs());
   }
 }

@@ -25,6 +25,7 @@ import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { answerOf, UNLIMITED, type PermitRequest } from './permit-messages.js';
+import { watchSuspension } from './suspension.js';
 
 const CHECK_MS = 500;
 /** How soon a node without a permit asks again. */
@@ -42,12 +43,18 @@ export interface NodePermitsDeps {
   readonly onChange: (namespace: string) => void;
 }
 
+interface Asked {
+  readonly request: PermitRequest;
+  readonly atMs: number;
+  readonly wasSuspended: () => boolean;
+}
+
 export class NodePermits implements Service {
   readonly name = 'node-permits';
   private readonly states: Informer<Lease>;
   private readonly own: Informer<Lease>;
-  private readonly deadlines = new Map<string, number>();
-  private asked: { readonly request: PermitRequest; readonly atMs: number } | undefined;
+  private readonly deadlines = new Map<string, { readonly untilMs: number; readonly asked: Asked }>();
+  private asked: Asked | undefined;
   private isAsking = false;
   private cancel: () => void = () => undefined;
 
@@ -86,7 +93,9 @@ export class NodePermits implements Service {
    * permit, and `Infinity` for a permit that does not expire.
    */
   untilMs(namespace: string): number | undefined {
-    return this.stateOf(namespace) && (this.deadlines.get(namespace) ?? -Infinity);
+    if (!this.stateOf(namespace)) return undefined;
+    const { untilMs = -Infinity, asked } = this.deadlines.get(namespace) ?? {};
+    return untilMs < Infinity && asked?.wasSuspended() ? -Infinity : untilMs;
   }
 
   /**
@@ -124,7 +133,7 @@ export class NodePermits implements Service {
     if (isSame && last && answerOf(this.ownLease())?.nonce !== last.request.nonce && nowMs - last.atMs < RENEW_MS)
       return;
     const request = { nonce: uuid(random), known, wants, holds };
-    this.asked = { request, atMs: nowMs };
+    this.asked = { request, atMs: nowMs, wasSuspended: watchSuspension(clock) };
     this.isAsking = true;
     try {
       await this.write(request);
@@ -161,8 +170,8 @@ export class NodePermits implements Service {
       if (!asked.request.wants.includes(namespace) || !this.deps.isWanted(namespace)) continue;
       const isUnlimited = leftMs === UNLIMITED && !this.hasDeadline(namespace);
       const untilMs = isUnlimited ? Infinity : asked.atMs + Math.min(leftMs, STOP_MS);
-      if (untilMs <= (this.deadlines.get(namespace) ?? -Infinity)) continue;
-      this.deadlines.set(namespace, untilMs);
+      if (untilMs <= (this.untilMs(namespace) ?? -Infinity)) continue;
+      this.deadlines.set(namespace, { untilMs, asked });
       this.deps.onChange(namespace);
     }
   }

@@ -34,6 +34,7 @@ export class PermitIssuer implements Service {
 
   /** Nodes that have not said that they enforce the state Lease with this uid. */
   async unenforcing(uid: string): Promise<string[]> {
+    await this.leases.synced;
     const enforces = (node: string) =>
       requestOf(this.leases.get(FENCING_NAMESPACE, permitLeaseName(node)))?.known.includes(uid);
     return (await this.nodes()).filter((node) => !enforces(node));

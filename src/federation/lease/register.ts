@@ -36,6 +36,12 @@ export interface Outcome {
 export const outranks = (one: Pick<Register, 'holder' | 'epoch'>, other: Pick<Register, 'holder' | 'epoch'>): boolean =>
   one.epoch > other.epoch || (one.epoch === other.epoch && one.holder < other.holder);
 
+/** Whether the home's word is that it stops its pods. If two registers differ, nothing tells which of them it renewed last. */
+export function areArmed(registers: readonly (Register | undefined)[], home: string, epoch: number): boolean {
+  const renewed = registers.filter((one) => one?.holder === home && one.epoch >= epoch);
+  return renewed.length > 0 && renewed.every((one) => one?.armed);
+}
+
 export function applyOperation(register: Register | undefined, holder: string, operation: Operation): Outcome {
   const refused = { accepted: false, register };
   const version = register?.version ?? 0;

@@ -10,7 +10,7 @@ import { LeaseKeeper, type Site } from '../lease/lease-keeper.js';
 import type { PermitIssuer } from '../lease/permit-issuer.js';
 import { UNLIMITED } from '../lease/permit-messages.js';
 import { leaseRegisters, registerKey } from '../lease/register-store.js';
-import type { Operation, Outcome } from '../lease/register.js';
+import { areArmed, type Operation, type Outcome } from '../lease/register.js';
 import type { Context } from './context.js';
 import { parseReport, REPORT_METHOD, type Report } from './messages.js';
 import { everyTick, Pace, TICK_MS } from './repeat.js';
@@ -98,14 +98,16 @@ export class Contacts {
 
   /** Why a failover cannot be counted on, beyond what the standby's readiness says. */
   troubles(): string[] {
-    const { state, link, namespace, protection } = this.context;
+    const { environment, state, link, namespace, protection } = this.context;
     const { peer } = protection.spec;
     if (!link) return [`the link ${peer} was removed`];
     const isHome = roleOf(state.phase) === 'Home';
     const third = this.keeper.failureAt('third');
     const isShared = link.accepted.includes(namespace) && link.offered.includes(namespace);
-    const wasArmed = (site: Site) => this.keeper.watched(site)?.register?.armed === true;
-    const isArmed = isHome ? this.unenforcing?.length === 0 && wasArmed('third') : wasArmed('third') || wasArmed('own');
+    const at = (site: Site) => this.keeper.watched(site)?.register;
+    const isArmed = isHome
+      ? this.unenforcing?.length === 0 && areArmed([at('third'), at('peer')], environment.links.clusterId, state.epoch)
+      : areArmed([at('third'), at('own')], state.peerId, state.epoch);
     const [node] = (isHome && this.unenforcing) || [];
     const lines = [
       !isShared && `the namespace is not shared: run "skein link share ${peer} ${namespace}"`,
@@ -181,11 +183,12 @@ export class Contacts {
     }
     if (site === 'own') return;
     // A minority must let the lease run out, or its few peers would keep the standby from taking over.
-    const { phase, epoch, fenced } = await confirmedState(environment.client, namespace);
+    const { phase, epoch, fenced, forced } = await confirmedState(environment.client, namespace);
     if (roleOf(phase) !== 'Home') return;
     const unenforcing = fenced ? await this.issuer.unenforcing(leaseUid) : undefined;
     this.unenforcing = unenforcing;
-    await this.keeper.apply(site, { type: 'renew', epoch, armed: unenforcing?.length === 0 });
+    // While it is forced, this cluster grants permits without the lease.
+    await this.keeper.apply(site, { type: 'renew', epoch, armed: !forced && unenforcing?.length === 0 });
   }
 
   private call(site: Site, operation: Operation): Promise<Outcome> {

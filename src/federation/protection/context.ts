@@ -22,6 +22,8 @@ export interface Context {
   readonly link: Link | undefined;
   /** Stores the changes, unless there are none. Rejects without a majority. */
   update(changes: Partial<State>): Promise<void>;
+  /** Rejects unless a majority confirms `state`. A minority has a controller too, and what it writes survives the merge. */
+  confirm(): Promise<void>;
 }
 
 export function scopeOf({ namespace, link, state }: Context): DataScope {

@@ -159,13 +159,14 @@ export function protectionController(environment: FederationEnvironment, data: P
   /** The state goes last, so that an interrupted cleanup is resumed. */
   async function cleanUp(namespace: string, lease: Lease): Promise<ReconcileResult | void> {
     const state = stateIn(lease);
-    const { id, peerId, witnessId, phase } = state;
+    const { id, peerId, witnessId, phase, epoch, ended } = state;
     // Nobody grants permits any more, and the rest may take longer than they last.
     if (state.fenced) await writeState(client, namespace, { ...state, fenced: undefined }, lease);
     const third = links.list().find(({ clusterId }) => clusterId === witnessId);
-    // If the third site does not answer, it keeps one small record.
+    // A cluster that has not heard of the end must neither take the lease nor renew an earlier epoch, so the record stays for it.
+    const operation = ended ? ({ type: 'remove' } as const) : ({ type: 'renew', epoch, armed: false } as const);
     if (third && phase === 'Active')
-      await callRegister(third, { namespace, id, peer: peerId, operation: { type: 'remove' } }).catch(() => undefined);
+      await callRegister(third, { namespace, id, peer: peerId, operation }).catch(() => undefined);
     if ((await data.release(namespace)) !== undefined) return { requeueAfterMs: 1_000 };
     // In these phases the stored objects may be the only ones.
     if (phase === 'Active' || phase === 'Dormant')

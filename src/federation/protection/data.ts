@@ -62,7 +62,7 @@ export interface ProtectedData {
    */
   promote(scope: DataScope, claims: readonly PersistentVolumeClaim[]): Promise<Pending>;
   /** The other cluster took over in `scope.epoch`, and no pod is left here. Keeps each volume's content as a snapshot; `follow` comes next. */
-  demote(scope: DataScope): Promise<Pending>;
+  demote(scope: DataScope, protectionId: string): Promise<Pending>;
   /** In the standby: fetches these images ahead, with the home's pull Secrets (`.dockerconfigjson` texts). Returns what is missing, and why. */
   prefetch(namespace: string, images: readonly string[], pullSecrets: readonly string[]): Promise<readonly string[]>;
   /** The protection has ended: drops copies that no claim uses. Volumes of claims and kept snapshots stay. */

@@ -17,7 +17,7 @@
 import { TAKE_MS } from '../../api/federation/fencing.js';
 import { roleOf, type MoveRequest } from '../../api/federation/protection.js';
 import type { Watched } from '../lease/lease-keeper.js';
-import { outranks, type Operation } from '../lease/register.js';
+import { areArmed, outranks, type Operation } from '../lease/register.js';
 import type { ClaimSource } from './data.js';
 import type { Report } from './messages.js';
 import type { State } from './state.js';
@@ -186,8 +186,8 @@ function asStandby(facts: Facts): Step {
   }
   const idleMs = Math.min(third.idleMs, own.idleMs);
   if (idleMs < TAKE_MS) return STAY;
-  if (![third, own].some(({ register }) => register?.armed && register.epoch >= state.epoch)) {
-    return { type: 'stay', held: 'the home is silent, but it never confirmed that all its nodes enforce the lease' };
+  if (!areArmed([third.register, own.register], state.peerId, state.epoch)) {
+    return { type: 'stay', held: 'the home is silent, but it has not confirmed that all its nodes enforce the lease' };
   }
   return heldBack(facts, idleMs) ?? take('third', third, next);
 }

@@ -42,6 +42,7 @@ export class PhaseWork {
 
   async run(): Promise<Pending> {
     const { context, issuer } = this;
+    if (context.state.phase !== 'Active' && context.state.phase !== 'Dormant') await context.confirm();
     switch (context.state.phase) {
       case 'Starting': {
         const pending = context.state.complete ? await promoteVolumes(context) : undefined;
@@ -58,7 +59,7 @@ export class PhaseWork {
         return (await permitsInUse(context, issuer, waitedMs)) ?? this.offerLast();
       }
       case 'Demoting':
-        return (await saveAndRemove(context)) ?? context.data.demote(scopeOf(context));
+        return (await saveAndRemove(context)) ?? context.data.demote(scopeOf(context), context.state.id);
       case 'Dormant':
         return this.whenDue(this.followedAttempt !== this.contacts.attempts, () => this.follow());
     }
@@ -94,6 +95,7 @@ export class PhaseWork {
 
   private async serve(): Promise<void> {
     const { context } = this;
+    await context.confirm();
     await this.create();
     await offerVolumes(context, false);
     if (this.review.isDue(REVIEW_MS))
@@ -119,6 +121,7 @@ export class PhaseWork {
     const { report, isCurrent, absent, attempts } = contacts;
     this.followedAttempt = attempts;
     if (!context.link?.accepted.includes(context.namespace)) return;
+    await context.confirm();
     if (absent !== undefined) return follower.abandoned();
     if (!isCurrent || !report) return follower.keep();
     if (!(await follower.mirror(report)) || roleOf(report.phase) !== 'Home' || report.epoch !== context.state.epoch)

@@ -25,7 +25,7 @@ import { decide, type Facts } from './decide.js';
 import { Exporter } from './exporter.js';
 import { PhaseWork } from './phase-work.js';
 import { everyTick } from './repeat.js';
-import { stateIn, writeState, type Readiness, type State } from './state.js';
+import { confirmedLease, stateIn, writeState, type Readiness, type State } from './state.js';
 import { statusOf } from './status.js';
 
 const STOP_WAIT_MS = 200;
@@ -94,6 +94,13 @@ export class Protector implements Context {
     if (JSON.stringify(next) === JSON.stringify(this.state)) return;
     this.isStateUnsure = true;
     this.adopt(await writeState(this.environment.client, this.namespace, next, this.lease));
+  }
+
+  async confirm(): Promise<void> {
+    const lease = await confirmedLease(this.environment.client, this.namespace);
+    if (sameJson(stateIn(lease), this.state)) return;
+    this.adopt(lease);
+    throw new Error('another controller has changed the state');
   }
 
   private adopt(lease: Lease): void {
@@ -224,10 +231,13 @@ export class Protector implements Context {
     if (deletionTimestamp === undefined) {
       const isEnded = (contacts.isCurrent && contacts.report?.ending) || (isAlone && !state.bundle);
       if (state.phase !== 'Dormant' || !isEnded) return false;
+      await this.confirm();
       await client.delete(PROTECTIONS, '', namespace, { preconditions: { uid } });
       return true;
     }
     if (!(state.phase === 'Active' ? isAlone : state.phase === 'Dormant' && (isAlone || !state.released))) return false;
+    await this.confirm();
+    if (isAlone) await this.update({ ended: true });
     const metadata = { resourceVersion, finalizers: finalizers.filter((one) => one !== PROTECTION_FINALIZER) };
     await client.patch(PROTECTIONS, '', namespace, 'merge', { metadata });
     return true;

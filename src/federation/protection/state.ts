@@ -54,6 +54,8 @@ export interface State {
   readonly released?: boolean | undefined;
   /** An administrator's word stands in for the lease until another site confirms the epoch. */
   readonly forced?: boolean | undefined;
+  /** The protection is ending, and the other cluster has dropped its copy. */
+  readonly ended?: boolean | undefined;
   /** Ids of requests: the move in progress, the last `Here` that was acted on, and the other cluster's that it cancelled. */
   readonly move?: string | undefined;
   readonly handled?: string | undefined;
@@ -98,5 +100,8 @@ export async function confirmMajority(client: Client): Promise<void> {
 
 /** The newest state. Unlike a read, an empty write is refused in a partition without a majority. */
 export async function confirmedState(client: Client, namespace: string): Promise<State> {
-  return stateIn(await client.patch<Lease>(LEASES, FENCING_NAMESPACE, stateLeaseName(namespace), 'merge', {}));
+  return stateIn(await confirmedLease(client, namespace));
 }
+
+export const confirmedLease = (client: Client, namespace: string): Promise<Lease> =>
+  client.patch<Lease>(LEASES, FENCING_NAMESPACE, stateLeaseName(namespace), 'merge', {});

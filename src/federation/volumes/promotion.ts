@@ -81,10 +81,15 @@ async function removeClaim(client: Client, claim: PersistentVolumeClaim, replace
 }
 
 /** Keeps the claim's content as the VolumeSnapshot `CLAIM-unsent-EPOCH-HASH`. */
-export async function keepUnsent(client: Client, claim: PersistentVolumeClaim, epoch: number): Promise<Pending> {
+export async function keepUnsent(
+  client: Client,
+  claim: PersistentVolumeClaim,
+  epoch: number,
+  protectionId: string,
+): Promise<Pending> {
   const { namespace = '', name: claimName = '', uid } = claim.metadata;
   // Epochs begin again when a namespace is protected anew.
-  const suffix = `-unsent-${epoch}-${hashOf(uid).slice(0, 5)}`;
+  const suffix = `-unsent-${epoch}-${hashOf(uid, protectionId).slice(0, 5)}`;
   const name = claimName.slice(0, MAX_NAME_LENGTH - suffix.length).replace(/\.$/, '') + suffix;
   const snapshot =
     (await client.get<VolumeSnapshot>(VOLUMESNAPSHOTS, namespace, name).catch(unlessAbsent)) ??

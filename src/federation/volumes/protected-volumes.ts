@@ -88,7 +88,7 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
     return pending;
   }
 
-  async demote({ namespace, epoch }: DataScope): Promise<Pending> {
+  async demote({ namespace, epoch }: DataScope, protectionId: string): Promise<Pending> {
     const { client, records } = this.deps;
     await records.change(namespace, ({ replaceable = [] }) => ({ replaceable }));
     const { items } = await client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { namespace });
@@ -96,7 +96,10 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
       const volume = claim.metadata.deletionTimestamp ? undefined : await volumeOfClaim(client, claim);
       // Others are never replaced.
       const isCopied = volume !== undefined && hasCopies(volume);
-      return [claim.metadata.name ?? '', isCopied ? await keepUnsent(client, claim, epoch) : undefined] as const;
+      return [
+        claim.metadata.name ?? '',
+        isCopied ? await keepUnsent(client, claim, epoch, protectionId) : undefined,
+      ] as const;
     });
     return summaryOf(await Promise.all(results));
   }

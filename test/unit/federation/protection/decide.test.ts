@@ -70,6 +70,8 @@ describe('the decision of a protection', () => {
       { third: undefined },
       { third: unarmed, own: unarmed },
       { third: earlier, own: unarmed },
+      { third: unarmed },
+      { own: unarmed },
     ]) {
       assert.equal(next({}, { registers: { ...SILENT, ...changes } }), 'stay');
     }
