@@ -11,6 +11,8 @@ export interface CommandResult {
 export interface CommandOptions {
   /** Written to standard input, which is then closed. */
   readonly input?: string;
+  /** Lines of the output that begin with one of these are left out: for output that is too large to hold. */
+  readonly omitLines?: readonly string[];
   /** The program is killed after so many milliseconds; 30,000 unless told. */
   readonly timeoutMs?: number;
   /** The program gets SIGTERM when this aborts. */
@@ -47,6 +49,15 @@ export async function runOrThrow(
   return result.stdout;
 }
 
+/** Applies {@link CommandOptions.omitLines}. */
+export function withoutLines(text: string, prefixes: readonly string[] | undefined): string {
+  if (!prefixes) return text;
+  const isKept = (line: string) => !prefixes.some((prefix) => line.startsWith(prefix));
+  const lines = text.split('\n');
+  const last = lines.pop() ?? '';
+  return [...lines.filter(isKept), isKept(last) ? last : ''].join('\n');
+}
+
 /** Programs of this machine, each a child of this process; {@link launchedCommand} (launcher.ts) is cheaper from a large one. */
 export const systemCommand: Command = {
   run(program, args, options = {}) {
@@ -63,7 +74,7 @@ export const systemCommand: Command = {
       child.stdin.on('error', () => undefined);
       child.on('error', reject);
       child.on('close', (code) =>
-        resolve({ code: code ?? -1, stdout: Buffer.concat(out).toString(), stderr: Buffer.concat(err).toString() }),
+        resolve({ code: code ?? -1, stdout: withoutLines(Buffer.concat(out).toString(), options.omitLines), stderr: Buffer.concat(err).toString() }),
       );
       child.stdin.end(options.input ?? '');
     });

@@ -7,13 +7,13 @@
  * alive by itself.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { createReadStream, mkdtempSync, rmSync } from 'node:fs';
 import { readFile, unlink, writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import { systemCommand, type Command, type CommandOptions, type CommandResult } from './command.js';
+import { systemCommand, withoutLines, type Command, type CommandOptions, type CommandResult } from './command.js';
 import { nativeScript } from './native.js';
 import { ShellWordError, shellWords } from './shell-words.js';
 
@@ -50,7 +50,9 @@ class Launcher implements Command {
         throw Object.assign(new Error(`spawn ${program} ENOENT`), { code: 'ENOENT', syscall: `spawn ${program}` });
       }
       const read = (end: string) => (hasOutput ? readFile(`${file}.${end}`, 'utf8') : '');
-      const [stdout, stderr] = await Promise.all([read('out'), read('err')]);
+      const { omitLines } = options;
+      const output = hasOutput && omitLines ? readWithout(`${file}.out`, omitLines) : read('out');
+      const [stdout, stderr] = await Promise.all([output, read('err')]);
       const code = Number(answer);
       return { code: code > 128 ? -1 : code, stdout, stderr };
     } finally {
@@ -131,6 +133,17 @@ class Launcher implements Command {
       }
     }
   }
+}
+
+/** Piece by piece, so that what is left out is never in memory as a whole. */
+async function readWithout(path: string, prefixes: readonly string[]): Promise<string> {
+  let [kept, rest] = ['', ''];
+  for await (const piece of createReadStream(path, 'utf8') as AsyncIterable<string>) {
+    const end = piece.lastIndexOf('\n') + 1;
+    if (end > 0) kept += withoutLines(rest + piece.slice(0, end), prefixes);
+    rest = (end > 0 ? '' : rest) + piece.slice(end);
+  }
+  return kept + withoutLines(rest, prefixes);
 }
 
 /** Whether the shell's streams keep this process alive. */

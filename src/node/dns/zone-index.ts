@@ -70,7 +70,9 @@ function endpointRecords(slice: EndpointSlice): EndpointRecord[] {
 export class ZoneIndex {
   private readonly services = new Map<string, ServiceRecord>();
   private readonly namespaces = new Map<string, number>();
-  /** Service key to slice key to its endpoints. */
+  /** Service key to slice key to the slice, which is the informer's own object. */
+  private readonly slices = new Map<string, Map<string, EndpointSlice>>();
+  /** The same with the slice's endpoints, of headless Services only: DNS has no use for the others. */
   private readonly endpoints = new Map<string, Map<string, readonly EndpointRecord[]>>();
   private readonly serviceOfSlice = new Map<string, string>();
   private readonly byClusterIp = new Map<string, Set<string>>();
@@ -104,7 +106,7 @@ export class ZoneIndex {
     return this.namespaces.has(namespace);
   }
 
-  /** The ready endpoints, each address once, in the order of slices. */
+  /** The ready endpoints of a headless Service, each address once, in the order of slices. */
   endpointsOf(namespace: string, name: string): EndpointRecord[] {
     const byIp = new Map<string, EndpointRecord>();
     for (const records of this.endpoints.get(`${namespace}/${name}`)?.values() ?? []) {
@@ -133,9 +135,11 @@ export class ZoneIndex {
   }
 
   setService(service: Service): void {
-    this.removeService(service);
     const record = serviceRecord(service);
     const key = keyOf(service);
+    this.removeNames(key);
+    if (!record.headless) this.forgetEndpoints(key);
+    else if (!this.endpoints.has(key)) for (const slice of this.slices.get(key)?.values() ?? []) this.addEndpoints(key, slice);
     this.services.set(key, record);
     this.namespaces.set(record.namespace, (this.namespaces.get(record.namespace) ?? 0) + 1);
     for (const ip of record.clusterIPs) addTo(this.byClusterIp, ip, key);
@@ -144,7 +148,11 @@ export class ZoneIndex {
   }
 
   removeService(service: Service): void {
-    const key = keyOf(service);
+    this.removeNames(keyOf(service));
+    this.forgetEndpoints(keyOf(service));
+  }
+
+  private removeNames(key: string): void {
     const record = this.services.get(key);
     if (!record) return;
     this.services.delete(key);
@@ -162,11 +170,9 @@ export class ZoneIndex {
     if (!service) return;
     const serviceKey = `${slice.metadata.namespace ?? ''}/${service}`;
     const sliceKey = keyOf(slice);
-    const records = endpointRecords(slice);
-    const slices = this.endpoints.get(serviceKey) ?? new Map<string, readonly EndpointRecord[]>();
-    this.endpoints.set(serviceKey, slices.set(sliceKey, records));
+    this.slices.set(serviceKey, (this.slices.get(serviceKey) ?? new Map<string, EndpointSlice>()).set(sliceKey, slice));
     this.serviceOfSlice.set(sliceKey, serviceKey);
-    for (const { ip } of records) addTo(this.byEndpointIp, ip, serviceKey);
+    if (this.services.get(serviceKey)?.headless) this.addEndpoints(serviceKey, slice);
   }
 
   removeSlice(slice: EndpointSlice): void {
@@ -174,12 +180,28 @@ export class ZoneIndex {
     const serviceKey = this.serviceOfSlice.get(sliceKey);
     if (serviceKey === undefined) return;
     this.serviceOfSlice.delete(sliceKey);
+    this.slices.get(serviceKey)?.delete(sliceKey);
+    if (this.slices.get(serviceKey)?.size === 0) this.slices.delete(serviceKey);
     const slices = this.endpoints.get(serviceKey);
     const records = slices?.get(sliceKey) ?? [];
     slices?.delete(sliceKey);
     if (slices?.size === 0) this.endpoints.delete(serviceKey);
     const remaining = new Set([...(slices?.values() ?? [])].flatMap((list) => list.map(({ ip }) => ip)));
     for (const { ip } of records) if (!remaining.has(ip)) removeFrom(this.byEndpointIp, ip, serviceKey);
+  }
+
+  private addEndpoints(serviceKey: string, slice: EndpointSlice): void {
+    const records = endpointRecords(slice);
+    const slices = this.endpoints.get(serviceKey) ?? new Map<string, readonly EndpointRecord[]>();
+    this.endpoints.set(serviceKey, slices.set(keyOf(slice), records));
+    for (const { ip } of records) addTo(this.byEndpointIp, ip, serviceKey);
+  }
+
+  private forgetEndpoints(serviceKey: string): void {
+    for (const records of this.endpoints.get(serviceKey)?.values() ?? []) {
+      for (const { ip } of records) removeFrom(this.byEndpointIp, ip, serviceKey);
+    }
+    this.endpoints.delete(serviceKey);
   }
 }
 

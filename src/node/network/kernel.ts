@@ -190,7 +190,11 @@ export class Kernel {
   }
 
   private async rules(program: Program): Promise<string> {
-    const tables = ['filter', 'nat'].map((table) => runOrThrow(this.command, `${program}-save`, ['-t', table]));
+    const tables = [
+      runOrThrow(this.command, `${program}-save`, ['-t', 'filter']),
+      // The proxy's own chains have several lines for each endpoint in the cluster.
+      runOrThrow(this.command, `${program}-save`, ['-t', 'nat'], { omitLines: [':KUBE-', '-A KUBE-'] }),
+    ];
     return (await Promise.all(tables)).join('');
   }
 

@@ -1,5 +1,5 @@
 /**
- * Writes the rules of one address family with `iptables-restore` or `ip6tables-restore`, atomically per table. The first sync, and any after a failure, writes everything
+ * Writes the rules of one address family with `iptables-restore` or `ip6tables-restore`, atomically per Service port. The first sync, and any after a failure, writes everything
  * and deletes chains of earlier runs; later ones only what changed since.
  */
 import { CommandError, runOrThrow, type Command } from '../../host/command.js';
@@ -12,11 +12,9 @@ import type { Proxier } from './proxier.js';
 import { Rejections } from './rejections.js';
 import type { DnsHeartbeat } from './dns-heartbeat.js';
 import {
-  fullTransaction,
+  fullTransactions,
   partialTransaction,
-  portsByKey,
   renderRules,
-  rerender,
   type RenderOptions,
   type Rules,
 } from './render.js';
@@ -83,7 +81,7 @@ const RESTORE_TIMEOUT_MS = 300_000;
 const RESTORE = ['--noflush', '-w', '5'];
 
 export class IptablesProxier implements Proxier {
-  private written: (FlowTargets & { readonly rules: Rules }) | undefined;
+  private written: Rules | undefined;
   /** What flows may lead to by the rules that were written last, also when others may have changed them since. */
   private targets: FlowTargets | undefined;
   private readonly conntrack: ConntrackCleaner;
@@ -123,20 +121,17 @@ export class IptablesProxier implements Proxier {
     const { command, clock, metrics } = this.deps;
     const began = clock.monotonicMs();
     const before = this.written;
-    const ports = portsByKey(state);
     const partial = before !== undefined && !full;
-    const rules = partial ? rerender(state, this.options, before) : renderRules(state, this.options);
+    const rules = renderRules(state, this.options);
     this.written = undefined;
-    const changes = before ? partialTransaction(before.rules, rules) : '';
-    const text = partial ? changes : await this.everything(rules, changes);
-    if (text) {
-      await runOrThrow(command, `${this.program}-restore`, RESTORE, { input: text, timeoutMs: RESTORE_TIMEOUT_MS });
-    }
+    const changes = before ? partialTransaction(before, rules) : '';
+    if (!partial) await this.writeEverything(rules, changes);
+    else if (changes) await this.restore(changes);
     const { targets } = this;
     // The first rules load the conntrack module.
     if (!targets && !this.options.ipv6) await setConntrackTimeouts(command, this.deps.log);
-    this.targets = { ports, hostPorts: state.hostPorts };
-    this.written = { ...this.targets, rules };
+    this.targets = { ports: rules.ports, hostPorts: state.hostPorts };
+    this.written = rules;
     await this.conntrack.clean(targets, this.targets);
     metrics
       .histogram('skein_proxy_sync_seconds', 'Duration of writing the proxy rules', { labelNames: ['partial'] })
@@ -168,25 +163,33 @@ export class IptablesProxier implements Proxier {
     }
   }
 
+  private async restore(input: string): Promise<void> {
+    await runOrThrow(this.deps.command, `${this.program}-restore`, RESTORE, { input, timeoutMs: RESTORE_TIMEOUT_MS });
+  }
+
   /**
-   * The full text, with missing jumps put in front and chains that nothing wants any more deleted. Before it come the changes, in the
+   * All rules, with missing jumps put in front and chains that nothing wants any more deleted. Before them come the changes, in the
    * order that leaves no gap, unless others removed what they build on.
    */
-  private async everything(rules: Rules, changes: string): Promise<string> {
+  private async writeEverything(rules: Rules, changes: string): Promise<void> {
     const { command } = this.deps;
     if (this.options.localhostNodePorts && !this.options.ipv6) {
       await runOrThrow(command, 'sysctl', ['-qw', 'net/ipv4/conf/all/route_localnet=1']);
     }
     const saved = await Promise.all(
-      ['filter', 'nat'].map((table) => runOrThrow(command, `${this.program}-save`, ['-t', table])),
+      ['filter', 'nat'].map((table) => runOrThrow(command, `${this.program}-save`, ['-t', table], { omitLines: ['-A KUBE-'] })),
     );
     const present = new Map(['filter', 'nat'].map((table, i) => [table, new Set(saved[i]?.split('\n'))]));
-    const wanted = new Set([...rules.blocks.values()].flatMap((block) => [...block.keys()]));
-    const stale = [...(present.get('nat') ?? [])]
+    const ours = [...(present.get('nat') ?? [])]
       .flatMap((line) => (line.startsWith(':') ? [line.slice(1).split(' ')[0] ?? ''] : []))
-      .filter((chain) => OURS.test(chain) && !wanted.has(chain));
+      .filter((chain) => OURS.test(chain));
     const isWhole = [...present.values()].every((lines) => lines.has(':KUBE-SERVICES - [0:0]'));
-    let text = (isWhole ? changes : '') + fullTransaction(rules, stale);
+    let text: string | undefined;
+    for (const next of fullTransactions(rules, ours)) {
+      if (text !== undefined) await this.restore(text);
+      text = (text === undefined && isWhole ? changes : '') + next;
+    }
+    text ??= '';
     for (const table of ['filter', 'nat']) {
       const missing = JUMPS.filter(
         (jump) => jump.table === table && !present.get(table)?.has(`-A ${jump.chain} ${jump.rule}`),
@@ -195,6 +198,6 @@ export class IptablesProxier implements Proxier {
       const lines = missing.reverse().map(({ chain, rule }) => `-I ${chain} 1 ${rule}`);
       text += [`*${table}`, ...lines, 'COMMIT', ''].join('\n');
     }
-    return text;
+    await this.restore(text);
   }
 }

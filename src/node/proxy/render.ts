@@ -44,9 +44,11 @@ export interface RenderOptions {
 /** The nat chains of one Service port: chain name to its rules. */
 export type Block = ReadonlyMap<string, readonly Iptables[]>;
 
+/** Blocks are rendered when they are written, and not kept: as text, an endpoint takes over a kilobyte. */
 export interface Rules {
-  /** Blocks by Service port name and protocol. */
-  readonly blocks: ReadonlyMap<string, Block>;
+  /** By name and protocol. */
+  readonly ports: ReadonlyMap<string, ServicePortState>;
+  readonly options: RenderOptions;
   /** Common chains, by table. */
   readonly nat: ReadonlyMap<string, readonly Iptables[]>;
   readonly filter: ReadonlyMap<string, readonly Iptables[]>;
@@ -55,15 +57,17 @@ export interface Rules {
 /** Chain names are at most 28 characters: a prefix and 16 of the hash, as kube-proxy makes them. */
 export function chainName(prefix: string, ...parts: string[]): Iptables {
   const digest = createHash('sha256').update(parts.join('')).digest();
-  return ipt.identifier(prefix + base32(digest).slice(0, 16));
+  return ipt.identifier(prefix + base32(digest, 0) + base32(digest, 5));
 }
 
 const BASE32 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
 
-function base32(bytes: Uint8Array): string {
-  let bits = '';
-  for (const byte of bytes.subarray(0, 10)) bits += byte.toString(2).padStart(8, '0');
-  return (bits.match(/.{5}/g) ?? []).map((five) => BASE32[Number.parseInt(five, 2)]).join('');
+/** Eight characters for five bytes. */
+function base32(bytes: Buffer, offset: number): string {
+  const value = bytes.readUIntBE(offset, 5);
+  let text = '';
+  for (let shift = 35; shift >= 0; shift -= 5) text += BASE32[Math.floor(value / 2 ** shift) % 32];
+  return text;
 }
 
 const portKey = ({ name, protocol }: ServicePortState) => `${name}/${protocol.toLowerCase()}`;
@@ -102,15 +106,12 @@ function names(port: ServicePortState): ChainNames {
 
 /** All rules of a state. */
 export function renderRules(state: ProxyState, options: RenderOptions): Rules {
-  const blocks = new Map<string, Block>();
-  for (const port of state.services) blocks.set(portKey(port), renderBlock(port, options));
-  const { nat, filter } = renderCommon(state, options);
-  return { blocks, nat, filter };
+  return { ports: portsByKey(state), options, ...renderCommon(state, options) };
 }
 
-/** The whole state as one transaction: what a first full sync writes. */
+/** The whole state, as a first full sync writes it. */
 export function render(state: ProxyState, options: RenderOptions): string {
-  return fullTransaction(renderRules(state, options));
+  return [...fullTransactions(renderRules(state, options))].join('');
 }
 
 /** The chains of one Service port; empty when nothing can answer. */
@@ -392,24 +393,45 @@ function write(
   return [`*${table}`, ...declared, ...rules, ...deletions, 'COMMIT', ''].join('\n');
 }
 
-/** `stale` are chains in the kernel that nothing wants any more. */
-export function fullTransaction(rules: Rules, stale: Iterable<string> = []): string {
-  const nat = [...rules.nat, ...[...rules.blocks.values()].flatMap((block) => [...block])];
-  return write('filter', rules.filter, []) + write('nat', nat, stale);
+/** A transaction is cut off at the first block that brings it to so many chains, about 1 MB of text. */
+export const CHAINS_PER_TRANSACTION = 2_000;
+
+/**
+ * Everything, in transactions that are to be written in this order. A block is whole in one of them. The last has the common chains, which
+ * lead to the blocks, and deletes those of the `present` chains that nothing wants any more.
+ */
+export function* fullTransactions(rules: Rules, present: Iterable<string> = []): Generator<string> {
+  const stale = new Set(present);
+  // The only common chain that blocks jump to.
+  const marking = [...rules.nat].filter(([chain]) => chain === 'KUBE-MARK-MASQ');
+  let chains: (readonly [string, readonly Iptables[]])[] = [];
+  for (const port of rules.ports.values()) {
+    if (chains.length >= CHAINS_PER_TRANSACTION) {
+      const text = write('nat', [...marking, ...chains], []);
+      chains = [];
+      yield text;
+    }
+    for (const entry of renderBlock(port, rules.options)) {
+      chains.push(entry);
+      stale.delete(entry[0]);
+    }
+  }
+  yield write('filter', rules.filter, []) + write('nat', [...rules.nat, ...chains], stale);
 }
 
 const TRIAL = 'KUBE-TRIAL';
 
 /** The rules of a state in one chain per table that nothing jumps to: the kernel judges them, and no packet meets them. */
 export function trialTransaction(state: ProxyState, options: RenderOptions): string {
-  const { blocks, nat, filter } = renderRules(state, options);
+  const { ports, nat, filter } = renderRules(state, options);
+  const blocks = Array.from(ports.values(), (port) => renderBlock(port, options));
   const together = (chains: readonly Block[]) =>
     chains
       .flatMap((block) => [...block.values()].flat())
       .map((line) => line.replace(/-j KUBE-[\w-]+$/, '-j RETURN') as Iptables);
   return (
     write('filter', [[TRIAL, together([filter])]], []) +
-    write('nat', [[TRIAL, together([nat, ...blocks.values()])]], [])
+    write('nat', [[TRIAL, together([nat, ...blocks])]], [])
   );
 }
 
@@ -419,7 +441,7 @@ const same = (a: readonly string[] | undefined, b: readonly string[]) =>
   a !== undefined && a.length === b.length && a.every((line, i) => line === b[i]);
 
 /**
- * Only the chains that differ between two sets of rules; empty when none does. Blocks are compared by identity first.
+ * Only the chains that differ between two sets of rules; empty when none does. A port that is the same object is not rendered.
  *
  * Tables change one after the other. What refuses traffic to a Service (filter) sees only what is not translated (nat), so it is
  * written before the translation ends, and taken away after it has begun: in between a packet would get no answer, and its sender
@@ -429,14 +451,15 @@ export function partialTransaction(before: Rules, after: Rules): string {
   const nat: [string, readonly Iptables[]][] = [];
   const removed: string[] = [];
   for (const [chain, lines] of after.nat) if (!same(before.nat.get(chain), lines)) nat.push([chain, lines]);
-  for (const [key, block] of after.blocks) {
-    const old = before.blocks.get(key);
-    if (old === block) continue;
+  for (const [key, port] of after.ports) {
+    const earlier = before.ports.get(key);
+    if (earlier === port && before.options === after.options) continue;
+    const [old, block] = [earlier && renderBlock(earlier, before.options), renderBlock(port, after.options)];
     for (const [chain, lines] of block) if (!same(old?.get(chain), lines)) nat.push([chain, lines]);
     for (const chain of old?.keys() ?? []) if (!block.has(chain)) removed.push(chain);
   }
-  for (const [key, block] of before.blocks) {
-    if (!after.blocks.has(key)) for (const chain of block.keys()) removed.push(chain);
+  for (const [key, port] of before.ports) {
+    if (!after.ports.has(key)) for (const chain of renderBlock(port, before.options).keys()) removed.push(chain);
   }
   const filter = [...after.filter].filter(([chain, lines]) => !same(before.filter.get(chain), lines));
   const both = filter.flatMap(([chain, lines]) => {
@@ -447,21 +470,6 @@ export function partialTransaction(before: Rules, after: Rules): string {
   });
   const translation = write('nat', nat, removed);
   return (translation === '' ? '' : write('filter', both, [])) + translation + write('filter', filter, []);
-}
-
-/** Common rules again, with the blocks of Service ports that are the same object as before kept as they are. */
-export function rerender(
-  state: ProxyState,
-  options: RenderOptions,
-  before: { readonly rules: Rules; readonly ports: ReadonlyMap<string, ServicePortState> },
-): Rules {
-  const blocks = new Map<string, Block>();
-  for (const port of state.services) {
-    const key = portKey(port);
-    const old = before.ports.get(key) === port ? before.rules.blocks.get(key) : undefined;
-    blocks.set(key, old ?? renderBlock(port, options));
-  }
-  return { blocks, ...renderCommon(state, options) };
 }
 
 export function portsByKey(state: ProxyState): ReadonlyMap<string, ServicePortState> {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
 import { systemClock } from '../../../src/base/clock.js';
+import { systemCommand } from '../../../src/host/command.js';
 import { launchedCommand } from '../../../src/host/launcher.js';
 
 const LAUNCHER = fileURLToPath(new URL('../../../src/host/launcher.ts', import.meta.url));
@@ -29,6 +30,16 @@ describe('programs run through a shell that stays', () => {
     assert.deepEqual(await run(':'), { code: 0, stdout: '', stderr: '' });
     assert.deepEqual(await run('kill -9 $$'), { code: -1, stdout: '', stderr: '' });
     await assert.rejects(launchedCommand.run('no-such-program', []), { code: 'ENOENT' });
+  });
+
+  it('leave out the lines that are not wanted, wherever the output is cut into pieces', async () => {
+    const lines = Array.from({ length: 30_000 }, (_, at) => `${['-A KUBE', 'ü -A', ':KUBE'][at % 3]} ${at}`);
+    lines.push(`-A ${'x'.repeat(200_000)}`, '', 'no end');
+    const kept = lines.filter((line) => !/^[-:]/.test(line)).join('\n');
+    for (const command of [launchedCommand, systemCommand]) {
+      const { stdout } = await command.run('cat', [], { input: lines.join('\n'), omitLines: ['-A ', ':'] });
+      assert.ok(stdout === kept);
+    }
   });
 
   it('get every argument exactly as it was given', async () => {

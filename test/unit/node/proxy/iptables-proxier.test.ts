@@ -3,6 +3,7 @@ import type { Command, CommandResult } from '../../../../src/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../../src/node/proxy/iptables-proxier.js';
+import { CHAINS_PER_TRANSACTION } from '../../../../src/node/proxy/render.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { endpoint, servicePort, stateOf } from './states.js';
 
@@ -76,6 +77,27 @@ describe('the iptables proxy', () => {
     kernel.saved = { filter: '*filter\nCOMMIT\n', nat: '*nat\nCOMMIT\n' };
     await proxier.sync(stateOf(web(A)), true);
     assert.match(kernel.written()[0] ?? '', /^\*filter\n/);
+  });
+
+  it('writes many Services in several transactions, none of which jumps to a chain that is not there yet', async () => {
+    const cluster = Array.from({ length: 199 }, (_, at) => endpoint(`10.244.1.${at}`, 80));
+    const count = CHAINS_PER_TRANSACTION / 200 + 1;
+    const state = stateOf(
+      ...Array.from({ length: count }, (_, at) => servicePort({ name: `default/s${at}`, clusterIp: `10.96.0.${at}`, cluster })),
+    );
+    await proxier.sync(state, true);
+    const texts = kernel.written();
+    assert.equal(texts.length, 2);
+    const declared = new Set<string | undefined>();
+    for (const text of texts) {
+      for (const [, chain] of text.matchAll(/^:(\S+)/gm)) declared.add(chain);
+      for (const [, chain] of text.matchAll(/-j (KUBE-\S+)$/gm)) assert.ok(declared.has(chain), chain);
+    }
+    assert.equal(texts.join('').match(/--to-destination/g)?.length, count * cluster.length);
+    const stale = 'KUBE-SEP-AAAAAAAAAAAAAAAA';
+    kernel.saved = { nat: [...declared, stale].map((chain) => `:${chain} - [0:0]\n`).join('') };
+    await proxier.sync(state, true);
+    assert.deepEqual(kernel.written().map((text) => text.match(/^-X .*/gm)), [null, [`-X ${stale}`]]);
   });
 
   it('trusts nothing after a failure', async () => {

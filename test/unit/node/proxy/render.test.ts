@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ServicePortState } from '../../../../src/node/proxy/model.js';
-import { partialTransaction, render, renderRules, type RenderOptions } from '../../../../src/node/proxy/render.js';
+import { chainName, partialTransaction, render, renderRules, type RenderOptions } from '../../../../src/node/proxy/render.js';
 import { endpoint, servicePort, type Plain } from './states.js';
 
 const options: RenderOptions = {
@@ -100,6 +100,10 @@ describe('rules of the iptables proxy', () => {
     const text = render(state(port({ loadBalancerIps: ['203.0.113.9'], sourceRanges: ['192.0.2.0/24'] })), options);
     assert.match(text, /-A KUBE-FW-\S+ .*-s 192\.0\.2\.0\/24 -j KUBE-EXT-/);
     assert.match(text, /-A KUBE-PROXY-FIREWALL .*-d 203\.0\.113\.9\/32 -j DROP/);
+  });
+
+  it('keep the chain names of earlier releases', () => {
+    assert.equal(chainName('KUBE-SVC-', 'default/kubernetes:https', 'tcp'), 'KUBE-SVC-NPX46M4PTMTKRN6Y');
   });
 
   it('are rewritten only where an endpoint changed', () => {
