@@ -63,6 +63,13 @@ export function pathOf(resource: ResourceRef, namespace = '', name = '', subreso
   return `${root}/${parts.map(encodeURIComponent).join('/')}`;
 }
 
+/** The object with the `apiVersion` and `kind` of its resource, unless it has its own. */
+export const withTypeMeta = <T extends KubeObject>(resource: ResourceRef, object: T): T => ({
+  apiVersion: apiVersionOf(resource),
+  kind: resource.kind,
+  ...object,
+});
+
 export class HttpClient implements Client {
   /** For what is not an object: logs, tables, images, discovery. */
   readonly connection: HttpConnection;
@@ -96,11 +103,7 @@ export class HttpClient implements Client {
       query: { labelSelector, fieldSelector, resourceVersion },
     });
     // Items of a list do not repeat what the list says; everyone here expects whole objects.
-    const items = (list.items ?? []).map((item) => ({
-      apiVersion: apiVersionOf(resource),
-      kind: resource.kind,
-      ...item,
-    })) as unknown as T[];
+    const items = (list.items ?? []).map((item) => withTypeMeta(resource, item)) as T[];
     return { items, resourceVersion: list.metadata?.resourceVersion ?? '' };
   }
 

@@ -1,6 +1,6 @@
 /** A worker's copy of the objects that its feed has sent. It has no history: a watch begins at the present. */
 import type { KubeObject } from '../api/object.js';
-import type { EndpointSlice } from '../api/types/discovery-v1.js';
+import type { Endpoint, EndpointSlice } from '../api/types/discovery-v1.js';
 import type { Pod } from '../api/types/core-v1.js';
 import { changedEndpoints } from '../api/workers/endpoint-changes.js';
 import { BUCKETS, bucketOf, combine, feedKey, without, type FeedMessage, type Layer } from '../api/workers/protocol.js';
@@ -24,6 +24,8 @@ export class Mirror {
   private readonly own = new Map<string, KubeObject>();
   private readonly shared = new Map<string, { readonly hash: number; readonly object: KubeObject }>();
   private readonly local = new Map<string, KubeObject>();
+  /** Endpoints have few different conditions, and share them. */
+  private readonly conditions = new Map<string, Endpoint['conditions']>();
   private readonly sums = Array.from({ length: BUCKETS }, () => 0);
   /** During a catch-up: what has not been sent again yet. */
   private unconfirmed: Record<Layer, Set<string>> | undefined;
@@ -99,7 +101,7 @@ export class Mirror {
       if (before === hash) return;
       this.count(key, before ?? 0, hash);
       object.metadata.resourceVersion ??= String(hash);
-      if (key.startsWith('endpointslices.')) this.dropTargets(object as EndpointSlice);
+      if (key.startsWith('endpointslices.')) this.shrink(object as EndpointSlice);
       this.shared.set(key, { hash, object });
     }
     this.changed(key, layer);
@@ -131,13 +133,19 @@ export class Mirror {
     this.sums[bucket] = combine(without(this.sums[bucket] ?? 0, removed), added);
   }
 
-  /** Half of an endpoint's memory, and only read for this node's pods. */
-  private dropTargets(slice: EndpointSlice): void {
+  /** The target is half of an endpoint's memory, and only read for this node's pods. */
+  private shrink(slice: EndpointSlice): void {
     if (!slice.endpoints) return;
     slice.endpoints = slice.endpoints.map((endpoint) => {
-      if (!endpoint.targetRef || endpoint.nodeName === this.nodeName) return endpoint;
-      const { targetRef: _, ...rest } = endpoint;
-      return rest;
+      if (endpoint.nodeName === this.nodeName) return endpoint;
+      const { targetRef, ...rest } = endpoint;
+      const kept = targetRef ? rest : endpoint;
+      if (kept.conditions) {
+        const { ready, serving, terminating } = kept.conditions;
+        const key = `${ready} ${serving} ${terminating}`;
+        this.conditions.set(key, (kept.conditions = this.conditions.get(key) ?? kept.conditions));
+      }
+      return kept;
     });
   }
 

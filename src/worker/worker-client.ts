@@ -5,7 +5,6 @@
 import { expired, isForbidden, notFound } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
 import {
-  apiVersionOf,
   ENDPOINTSLICES,
   groupResourceOf,
   PERSISTENTVOLUMES,
@@ -25,6 +24,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from '../client/client.js';
+import { withTypeMeta } from '../client/http-client.js';
 import type { Mirror } from './mirror.js';
 import type { SavedTokens } from './saved-tokens.js';
 
@@ -49,12 +49,6 @@ function selectionOf(resource: ResourceRef, { namespace, labelSelector = '', fie
     labels.matches(object.metadata.labels) &&
     fields.matches(object);
 }
-
-const typed = <T extends KubeObject>(resource: ResourceRef, object: T): T => ({
-  apiVersion: apiVersionOf(resource),
-  kind: resource.kind,
-  ...object,
-});
 
 export class WorkerClient implements Client {
   constructor(private readonly deps: WorkerClientDeps) {}
@@ -113,14 +107,14 @@ export class WorkerClient implements Client {
 
   async create<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
     if (resource !== ENDPOINTSLICES)
-      return this.deps.remote(resource).create(resource, typed(resource, object), options);
+      return this.deps.remote(resource).create(resource, withTypeMeta(resource, object), options);
     // The slice of this node's DNS server. Other nodes fall back on such slices, and must not ask a worker.
     this.deps.mirror.putLocal(groupResourceOf(resource), object);
     return object;
   }
 
   async update<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
-    return this.deps.remote(resource).update(resource, typed(resource, object), options);
+    return this.deps.remote(resource).update(resource, withTypeMeta(resource, object), options);
   }
 
   updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {

@@ -26,11 +26,11 @@ export const ADDRESSES_AND_ROUTES: EventSource<'address' | 'route-lost'> = {
 };
 
 /** Of iptables' nf_tables kind; the other tells nobody. It gives up when very much happens at once. */
-export const RULES: EventSource<'rules-lost'> = {
+export const RULES: EventSource<'rules-lost' | 'events-missed'> = {
   argv: ['stdbuf', '-oL', 'xtables-monitor', '--event'],
   // regex-exempt: one iptables rule, which only root can write.
   changeOf: (line) => (/ -D (PREROUTING|INPUT|FORWARD) .*-j (KUBE|SKEIN)-/.test(line) ? 'rules-lost' : undefined),
-  missed: 'rules-lost',
+  missed: 'events-missed',
 };
 
 const RETRY = { baseMs: 1_000, maxMs: 60_000 } as const;

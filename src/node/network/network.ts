@@ -26,7 +26,7 @@ import type { NetworkSettings, Peer, RouteMode } from './model.js';
 import type { Netlink } from './netlink/relay.js';
 import type { PathManager, PathSupport } from './paths/manager.js';
 import type { PathStatus, PathView } from './paths/status.js';
-import { internalIp, ipv6CidrOf, peerOf } from './peers.js';
+import { internalIp, ipv6CidrOf, isForeign, isRoutedAlike, peerOf } from './peers.js';
 import { Reconciler } from './reconciler.js';
 
 export interface NetworkOptions {
@@ -167,7 +167,10 @@ export class NodeNetwork implements Service, PathView {
     }
     this.identity = await loadIdentity(this.options.stateDir, this.deps.log);
     const wake = () => this.wake('other');
-    this.deps.nodes.addHandler({ onUpsert: wake, onDelete: wake });
+    this.deps.nodes.addHandler({
+      onUpsert: (node, before) => (before && isRoutedAlike(node, before) ? undefined : wake()),
+      onDelete: wake,
+    });
     // Routes are lost when programs tidy up (systemd-networkd at each start), and with the address that they leave by.
     const ignore = [...(this.deps.events ?? []), this.deps.ipv6].map((source) => source?.onChange(wake));
     this.ignoreEvents = () => ignore.forEach((stop) => stop?.());
@@ -339,8 +342,7 @@ export class NodeNetwork implements Service, PathView {
       const name = node.metadata.name ?? '';
       const peer = name === this.options.nodeName ? undefined : peerOf(node, ranges, ranges6);
       if (typeof peer === 'string') unrouted.set(name, peer);
-      const isForeign = node.status?.nodeInfo?.kubeletVersion?.includes('skein') !== true;
-      return typeof peer === 'object' ? [{ ...peer, isForeign }] : [];
+      return typeof peer === 'object' ? [{ ...peer, isForeign: isForeign(node) }] : [];
     });
   }
 

@@ -12,6 +12,7 @@ import {
 } from '../../base/ip-address.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Peer } from './model.js';
+import { sameJson } from '../../base/same-json.js';
 import { internalIps } from '../../api/cloud-nodes.js';
 
 /** The node's InternalIP (IPv4), if it has a valid one. */
@@ -24,6 +25,14 @@ export function internalIp(node: Node): IpAddress | undefined {
 /** The node's IPv6 pod network, if it has a valid one. */
 export const ipv6CidrOf = (node: Node): IpNetwork | undefined =>
   (node.spec?.podCIDRs ?? []).flatMap((cidr) => parseNetwork(cidr) ?? []).find((cidr) => ipFamilyOf(cidr) === 'IPv6');
+
+/** Its kubelet is not skein's. */
+export const isForeign = (node: Node): boolean => node.status?.nodeInfo?.kubeletVersion?.includes('skein') !== true;
+
+const routingOf = (node: Node) => [internalIps(node), node.spec?.podCIDR, node.spec?.podCIDRs, isForeign(node)];
+
+/** Whether the pod network reads the same in both. Most changes of a Node are of its conditions, and a pass reads all routes and rules. */
+export const isRoutedAlike = (one: Node, other: Node): boolean => sameJson(routingOf(one), routingOf(other));
 
 /** Where another node's pods may be: within the cluster's range and apart from this node's. */
 export interface PodRanges {

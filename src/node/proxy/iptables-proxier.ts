@@ -13,7 +13,7 @@ import { Rejections } from './rejections.js';
 import type { DnsHeartbeat } from './dns-heartbeat.js';
 import {
   fullTransactions,
-  partialTransaction,
+  partialTransactions,
   renderRules,
   type RenderOptions,
   type Rules,
@@ -78,6 +78,7 @@ const JUMPS: readonly { readonly table: string; readonly chain: string; readonly
 const OURS = /^KUBE-(SVC|SVL|SEP|EXT|FW)-[A-Z2-7]{16}$/;
 /** Tens of thousands of chains take iptables' nf_tables backend a while. */
 const RESTORE_TIMEOUT_MS = 300_000;
+const CALL_LENGTH = 256 * 1024;
 const RESTORE = ['--noflush', '-w', '5'];
 
 export class IptablesProxier implements Proxier {
@@ -124,9 +125,8 @@ export class IptablesProxier implements Proxier {
     const partial = before !== undefined && !full;
     const rules = renderRules(state, this.options);
     this.written = undefined;
-    const changes = before ? partialTransaction(before, rules) : '';
-    if (!partial) await this.writeEverything(rules, changes);
-    else if (changes) await this.restore(changes);
+    const changes = before ? partialTransactions(before, rules) : [];
+    await this.restore(partial ? [changes] : await this.everything(rules, changes));
     const { targets } = this;
     // The first rules load the conntrack module.
     if (!targets && !this.options.ipv6) await setConntrackTimeouts(command, this.deps.log);
@@ -163,15 +163,39 @@ export class IptablesProxier implements Proxier {
     }
   }
 
-  private async restore(input: string): Promise<void> {
-    await runOrThrow(this.deps.command, `${this.program}-restore`, RESTORE, { input, timeoutMs: RESTORE_TIMEOUT_MS });
+  /** Whether the jumps into our chains are there. Unlike a full sync, this takes no longer with more Services. */
+  async isIntact(): Promise<boolean> {
+    const listings = new Map<string, string>();
+    for (const { table, chain, rule } of JUMPS) {
+      const args = ['-w', '5', '-t', table, '-S', chain];
+      const listing = listings.get(args.join()) ?? (await this.deps.command.run(this.program, args)).stdout;
+      listings.set(args.join(), listing);
+      if (!listing.includes(`-A ${chain} ${rule}\n`)) return false;
+    }
+    return true;
+  }
+
+  /** Small transactions share a call. Large ones are rendered only when their turn has come. */
+  private async restore(parts: readonly Iterable<string>[]): Promise<void> {
+    let input = '';
+    const call = async () => {
+      await runOrThrow(this.deps.command, `${this.program}-restore`, RESTORE, { input, timeoutMs: RESTORE_TIMEOUT_MS });
+      input = '';
+    };
+    for (const transactions of parts) {
+      for (const text of transactions) {
+        input += text;
+        if (input.length >= CALL_LENGTH) await call();
+      }
+    }
+    if (input !== '') await call();
   }
 
   /**
    * All rules, with missing jumps put in front and chains that nothing wants any more deleted. Before them come the changes, in the
    * order that leaves no gap, unless others removed what they build on.
    */
-  private async writeEverything(rules: Rules, changes: string): Promise<void> {
+  private async everything(rules: Rules, changes: Iterable<string>): Promise<Iterable<string>[]> {
     const { command } = this.deps;
     if (this.options.localhostNodePorts && !this.options.ipv6) {
       await runOrThrow(command, 'sysctl', ['-qw', 'net/ipv4/conf/all/route_localnet=1']);
@@ -184,20 +208,15 @@ export class IptablesProxier implements Proxier {
       .flatMap((line) => (line.startsWith(':') ? [line.slice(1).split(' ')[0] ?? ''] : []))
       .filter((chain) => OURS.test(chain));
     const isWhole = [...present.values()].every((lines) => lines.has(':KUBE-SERVICES - [0:0]'));
-    let text: string | undefined;
-    for (const next of fullTransactions(rules, ours)) {
-      if (text !== undefined) await this.restore(text);
-      text = (text === undefined && isWhole ? changes : '') + next;
-    }
-    text ??= '';
+    const jumps: string[] = [];
     for (const table of ['filter', 'nat']) {
       const missing = JUMPS.filter(
         (jump) => jump.table === table && !present.get(table)?.has(`-A ${jump.chain} ${jump.rule}`),
       );
       if (missing.length === 0) continue;
       const lines = missing.reverse().map(({ chain, rule }) => `-I ${chain} 1 ${rule}`);
-      text += [`*${table}`, ...lines, 'COMMIT', ''].join('\n');
+      jumps.push([`*${table}`, ...lines, 'COMMIT', ''].join('\n'));
     }
-    await this.restore(text);
+    return [isWhole ? changes : [], fullTransactions(rules, ours), jumps];
   }
 }

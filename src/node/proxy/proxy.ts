@@ -42,7 +42,7 @@ export interface ProxyDeps extends ProblemReporterDeps {
   /** Where this machine is; without it the addresses of Services are taken as they are. */
   readonly place?: MappedAddress & { onChange(listener: () => void): () => void };
   /** Says at once when others removed rules; without it that is mended at the next interval. */
-  readonly rules?: { onChange(listener: () => void): () => void } | undefined;
+  readonly rules?: { onChange(listener: (change: 'rules-lost' | 'events-missed') => void): () => void } | undefined;
   readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'>;
   /** All nodes; started and stopped by the caller. Without them no port is reserved at their addresses. */
   readonly nodes?: Informer<Node>;
@@ -136,6 +136,7 @@ class NodeProxy implements Proxy {
   private readonly controller: Controller;
   private fullDueMs = 0;
   private rulesLost = false;
+  private eventsMissed = false;
   /** From when the cluster has it. */
   private ipv6: Proxier | undefined;
   private ipv6Problem: string | undefined;
@@ -242,8 +243,10 @@ class NodeProxy implements Proxy {
       onUpsert: (node, before) => (sameJson(node.status?.addresses, before?.status?.addresses) ? undefined : wake()),
       onDelete: wake,
     });
-    const rewrite = () => {
-      this.rulesLost = true;
+    // A large sync overruns the monitor of rules, so missed events alone must not cause the next one.
+    const rewrite = (change: 'rules-lost' | 'events-missed') => {
+      if (change === 'events-missed') this.eventsMissed = true;
+      else this.rulesLost = true;
       wake();
     };
     const moved = () => {
@@ -276,10 +279,11 @@ class NodeProxy implements Proxy {
     const { resyncIntervalMs = RESYNC_INTERVAL_MS } = this.options;
     const began = clock.monotonicMs();
     const due = this.fullDueMs;
-    const full = began >= due || this.rulesLost;
-    this.rulesLost = false;
+    const { rulesLost, eventsMissed } = this;
+    [this.rulesLost, this.eventsMissed] = [false, false];
     // A failure makes the next sync a full one.
     this.fullDueMs = 0;
+    const full = began >= due || rulesLost || (eventsMissed && !(await this.isIntact()));
     const observe = this.latency.begin();
     this.health.syncBegan();
     const reserved = await this.reservations();
@@ -304,6 +308,12 @@ class NodeProxy implements Proxy {
     // With very many Services a full sync takes seconds: it may cost a fiftieth of the time, no more.
     this.fullDueMs = full ? now + Math.max(resyncIntervalMs, 50 * (now - began)) : due;
     return { requeueAfterMs: Math.max(1, this.fullDueMs - now) };
+  }
+
+  private async isIntact(): Promise<boolean> {
+    const proxiers = [this.proxier, ...(this.ipv6 && this.ipv6Problem === undefined ? [this.ipv6] : [])];
+    for (const proxier of proxiers) if ((await proxier.isIntact?.()) === false) return false;
+    return true;
   }
 
   private async reservations(): Promise<Reservations> {

@@ -393,30 +393,42 @@ function write(
   return [`*${table}`, ...declared, ...rules, ...deletions, 'COMMIT', ''].join('\n');
 }
 
-/** A transaction is cut off at the first block that brings it to so many chains, about 1 MB of text. */
+/** A transaction ends after the block that brings it to so many chains, about 1 MB of text. */
 export const CHAINS_PER_TRANSACTION = 2_000;
 
+type Chains = readonly (readonly [string, readonly Iptables[]])[];
+
 /**
- * Everything, in transactions that are to be written in this order. A block is whole in one of them. The last has the common chains, which
- * lead to the blocks, and deletes those of the `present` chains that nothing wants any more.
+ * Transactions of the nat table, to be written in this order. A block is whole in one of them. The last has the `common` chains, which lead to
+ * the blocks, and deletes what is in `removed` by then. The others have the chains of `needed`, to which blocks jump.
  */
+function* natTransactions(
+  blocks: Iterable<Chains>,
+  { common, needed }: { readonly common: Chains; readonly needed: Chains },
+  removed: Iterable<string>,
+): Generator<string> {
+  const chains: Chains[number][] = [];
+  for (const block of blocks) {
+    if (chains.length >= CHAINS_PER_TRANSACTION) yield write('nat', [...needed, ...chains.splice(0)], []);
+    for (const chain of block) chains.push(chain);
+  }
+  const last = write('nat', [...common, ...chains], removed);
+  if (last !== '') yield last;
+}
+
+/** Everything. Those of the `present` chains that nothing wants any more are deleted. */
 export function* fullTransactions(rules: Rules, present: Iterable<string> = []): Generator<string> {
   const stale = new Set(present);
-  // The only common chain that blocks jump to.
-  const marking = [...rules.nat].filter(([chain]) => chain === 'KUBE-MARK-MASQ');
-  let chains: (readonly [string, readonly Iptables[]])[] = [];
-  for (const port of rules.ports.values()) {
-    if (chains.length >= CHAINS_PER_TRANSACTION) {
-      const text = write('nat', [...marking, ...chains], []);
-      chains = [];
-      yield text;
-    }
-    for (const entry of renderBlock(port, rules.options)) {
-      chains.push(entry);
-      stale.delete(entry[0]);
+  function* blocks(): Generator<Chains> {
+    for (const port of rules.ports.values()) {
+      const block = renderBlock(port, rules.options);
+      for (const chain of block.keys()) stale.delete(chain);
+      yield [...block];
     }
   }
-  yield write('filter', rules.filter, []) + write('nat', [...rules.nat, ...chains], stale);
+  const common = [...rules.nat];
+  yield write('filter', rules.filter, []);
+  yield* natTransactions(blocks(), { common, needed: common.filter(([chain]) => chain === 'KUBE-MARK-MASQ') }, stale);
 }
 
 const TRIAL = 'KUBE-TRIAL';
@@ -447,20 +459,21 @@ const same = (a: readonly string[] | undefined, b: readonly string[]) =>
  * written before the translation ends, and taken away after it has begun: in between a packet would get no answer, and its sender
  * would try again after a second.
  */
-export function partialTransaction(before: Rules, after: Rules): string {
-  const nat: [string, readonly Iptables[]][] = [];
+export function* partialTransactions(before: Rules, after: Rules): Generator<string> {
   const removed: string[] = [];
-  for (const [chain, lines] of after.nat) if (!same(before.nat.get(chain), lines)) nat.push([chain, lines]);
-  for (const [key, port] of after.ports) {
-    const earlier = before.ports.get(key);
-    if (earlier === port && before.options === after.options) continue;
-    const [old, block] = [earlier && renderBlock(earlier, before.options), renderBlock(port, after.options)];
-    for (const [chain, lines] of block) if (!same(old?.get(chain), lines)) nat.push([chain, lines]);
-    for (const chain of old?.keys() ?? []) if (!block.has(chain)) removed.push(chain);
+  function* changedBlocks(): Generator<Chains> {
+    for (const [key, port] of after.ports) {
+      const earlier = before.ports.get(key);
+      if (earlier === port && before.options === after.options) continue;
+      const [old, block] = [earlier && renderBlock(earlier, before.options), renderBlock(port, after.options)];
+      for (const chain of old?.keys() ?? []) if (!block.has(chain)) removed.push(chain);
+      yield [...block].filter(([chain, lines]) => !same(old?.get(chain), lines));
+    }
+    for (const [key, port] of before.ports) {
+      if (!after.ports.has(key)) for (const chain of renderBlock(port, before.options).keys()) removed.push(chain);
+    }
   }
-  for (const [key, port] of before.ports) {
-    if (!after.ports.has(key)) for (const chain of renderBlock(port, before.options).keys()) removed.push(chain);
-  }
+  const common = [...after.nat].filter(([chain, lines]) => !same(before.nat.get(chain), lines));
   const filter = [...after.filter].filter(([chain, lines]) => !same(before.filter.get(chain), lines));
   const both = filter.flatMap(([chain, lines]) => {
     const old = before.filter.get(chain) ?? [];
@@ -468,8 +481,12 @@ export function partialTransaction(before: Rules, after: Rules): string {
     const added = lines.filter((line) => !known.has(line));
     return added.length > 0 ? [[chain, [...old, ...added]] as const] : [];
   });
-  const translation = write('nat', nat, removed);
-  return (translation === '' ? '' : write('filter', both, [])) + translation + write('filter', filter, []);
+  let first = write('filter', both, []);
+  for (const translation of natTransactions(changedBlocks(), { common, needed: [] }, removed)) {
+    yield first + translation;
+    first = '';
+  }
+  yield write('filter', filter, []);
 }
 
 export function portsByKey(state: ProxyState): ReadonlyMap<string, ServicePortState> {

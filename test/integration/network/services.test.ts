@@ -40,7 +40,7 @@ for (const mode of ['direct', 'vxlan'] as const) {
     const nodes = new Informer<Node>(deps, NODES);
     const networks: NodeNetwork[] = [];
     const proxies: Proxy[] = [];
-    const rules: KernelEvents<'rules-lost'>[] = [];
+    const rules: KernelEvents<'rules-lost' | 'events-missed'>[] = [];
     const pods: (Awaited<ReturnType<TwoNodes['pod']>> & { ip: string })[] = [];
     const pod = (i: number) => pods[i] as (typeof pods)[number];
 

@@ -26,6 +26,7 @@ import type { Surroundings } from '../wireguard/endpoints.js';
 import { loadKeyPair, newKeyPair, type KeyPair } from '../wireguard/keys.js';
 import { needsTunnel, Tunnels } from '../wireguard/tunnels.js';
 import { routeOf, statusOf } from './describe.js';
+import { Gathered } from './gathered.js';
 import { MAX_ADDRESSES, type Announcement, type PathMesh } from './mesh.js';
 import { TICK_MS } from './pair.js';
 import { probeAddress } from './plan-probe-routes.js';
@@ -85,6 +86,7 @@ export class PathManager {
   private readonly sockets: ProbeSockets;
   private readonly routing: ProbeRouting;
   private readonly tunnels: Tunnels;
+  private readonly statusNews: Gathered;
   private readonly demands = new WeakMap<Remote, string>();
   private readonly lastClearMs = new WeakMap<Remote, number>();
   private readonly statuses = new WeakMap<Remote, PathStatus>();
@@ -114,6 +116,7 @@ export class PathManager {
   ) {
     const { openSocket = openUdpSocket } = deps;
     this.probeKeys = newKeyPair(deps.random);
+    this.statusNews = this.gather(deps.onStatusChange);
     this.routing = new ProbeRouting(deps, options.settings);
     this.tunnels = new Tunnels(
       { ...deps, openSocket, remoteOf: (id) => this.remotes.withId(id) },
@@ -126,7 +129,7 @@ export class PathManager {
       onNews: (remote) => this.tunnels.retry(remote),
       onGone: (remote) => {
         this.tunnels.forget(remote);
-        deps.onStatusChange();
+        this.statusNews.ask();
       },
     });
     this.sockets = new ProbeSockets(openSocket, (carrier, source, packet) => {
@@ -241,7 +244,7 @@ export class PathManager {
       for (const remote of this.remotes.byName.values()) this.tunnels.advance(remote);
     };
     let members = '';
-    const onMeshChange = () => {
+    const meshNews = this.gather(() => {
       const relevant = mesh.peers().map(({ id, liveness, observedHosts, attributes }) => {
         const { tunnel, podNetwork, version, displaced } = attributes;
         return [id, liveness === 'dead', observedHosts, tunnel, podNetwork, version, displaced];
@@ -249,8 +252,18 @@ export class PathManager {
       const before = members;
       members = JSON.stringify(relevant, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
       if (members !== before) wake();
-    };
-    this.cancels = [clock.interval(TICK_MS, tick), mesh.onChange(onMeshChange), this.tunnels.listen()];
+    });
+    this.cancels = [
+      clock.interval(TICK_MS, tick),
+      mesh.onChange(meshNews.ask),
+      this.tunnels.listen(),
+      meshNews.cancel,
+      this.statusNews.cancel,
+    ];
+  }
+
+  private gather(work: () => void): Gathered {
+    return new Gathered(this.deps.clock, () => this.remotes.byName.size, work);
   }
 
   private async listenAt(podCIDR: IpNetwork, devices: TunnelDevices): Promise<void> {
@@ -302,7 +315,7 @@ export class PathManager {
     if (!differs('path', 'via', 'encrypted', 'reachable', 'reason', 'mtu', 'sameLink')) return;
     this.statuses.set(remote, status);
     if (differs('path', 'via', 'reason')) this.tell(status);
-    this.deps.onStatusChange();
+    this.statusNews.ask();
   }
 
   private tell({ node, path, via, reason, reachable, encrypted }: PathStatus): void {

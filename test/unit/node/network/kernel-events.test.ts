@@ -34,7 +34,7 @@ describe('what the kernel tells of a network', () => {
     await clock.advance(1_000);
     runs[1]?.onEnd();
     await clock.advance(60_000);
-    assert.deepEqual([runs.length, heard], [3, ['rules-lost']]);
+    assert.deepEqual([runs.length, heard], [3, ['events-missed']]);
     await events.stop();
   });
 

@@ -98,6 +98,19 @@ describe('the iptables proxy', () => {
     kernel.saved = { nat: [...declared, stale].map((chain) => `:${chain} - [0:0]\n`).join('') };
     await proxier.sync(state, true);
     assert.deepEqual(kernel.written().map((text) => text.match(/^-X .*/gm)), [null, [`-X ${stale}`]]);
+    await proxier.sync(stateOf(), false);
+    assert.equal(kernel.written().join('').match(/^-X /gm)?.length, count * 200);
+    await proxier.sync(state, false);
+    assert.deepEqual(kernel.written().map((text) => text.includes(':KUBE-SERVICES')), [false, true]);
+  });
+
+  it('knows whether its jumps are still there', async () => {
+    await proxier.sync(stateOf(web(A)), true);
+    const jumps = [...kernel.written().join('').matchAll(/^-I (\S+) 1 (.*)$/gm)].map(([, chain, rule]) => `-A ${chain} ${rule}\n`);
+    kernel.broken.set('iptables', { stdout: jumps.join('') });
+    assert.equal(await proxier.isIntact(), true);
+    kernel.broken.set('iptables', { stdout: jumps.filter((line) => !line.includes('KUBE-POSTROUTING')).join('') });
+    assert.equal(await proxier.isIntact(), false);
   });
 
   it('trusts nothing after a failure', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ServicePortState } from '../../../../src/node/proxy/model.js';
-import { chainName, partialTransaction, render, renderRules, type RenderOptions } from '../../../../src/node/proxy/render.js';
+import { chainName, partialTransactions, render, renderRules, type RenderOptions, type Rules } from '../../../../src/node/proxy/render.js';
 import { endpoint, servicePort, type Plain } from './states.js';
 
 const options: RenderOptions = {
@@ -19,6 +19,7 @@ const port = (more: Partial<Plain<ServicePortState>> = {}): ServicePortState =>
   });
 
 const state = (...services: ServicePortState[]) => ({ services, hostPorts: [] });
+const partialTransaction = (before: Rules, after: Rules) => [...partialTransactions(before, after)].join('');
 const rule = (text: string, part: string) => text.split('\n').filter((line) => line.includes(part));
 
 describe('rules of the iptables proxy', () => {
