@@ -74,7 +74,11 @@ export const systemCommand: Command = {
       child.stdin.on('error', () => undefined);
       child.on('error', reject);
       child.on('close', (code) =>
-        resolve({ code: code ?? -1, stdout: withoutLines(Buffer.concat(out).toString(), options.omitLines), stderr: Buffer.concat(err).toString() }),
+        resolve({
+          code: code ?? -1,
+          stdout: withoutLines(Buffer.concat(out).toString(), options.omitLines),
+          stderr: Buffer.concat(err).toString(),
+        }),
       );
       child.stdin.end(options.input ?? '');
     });

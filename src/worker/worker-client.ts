@@ -4,13 +4,7 @@
  */
 import { expired, isForbidden, notFound } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
-import {
-  ENDPOINTSLICES,
-  groupResourceOf,
-  PERSISTENTVOLUMES,
-  PODS,
-  type ResourceRef,
-} from '../api/resource.js';
+import { ENDPOINTSLICES, groupResourceOf, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../api/resource.js';
 import { parseFieldSelector } from '../api/selectors/field.js';
 import { parseLabelSelector } from '../api/selectors/label.js';
 import { deferred } from '../base/deferred.js';

@@ -139,7 +139,8 @@ export class ZoneIndex {
     const key = keyOf(service);
     this.removeNames(key);
     if (!record.headless) this.forgetEndpoints(key);
-    else if (!this.endpoints.has(key)) for (const slice of this.slices.get(key)?.values() ?? []) this.addEndpoints(key, slice);
+    else if (!this.endpoints.has(key))
+      for (const slice of this.slices.get(key)?.values() ?? []) this.addEndpoints(key, slice);
     this.services.set(key, record);
     this.namespaces.set(record.namespace, (this.namespaces.get(record.namespace) ?? 0) + 1);
     for (const ip of record.clusterIPs) addTo(this.byClusterIp, ip, key);

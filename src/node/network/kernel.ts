@@ -46,6 +46,9 @@ export const parseRoutes = (text: string): ObservedRoute[] =>
 const parseNeighbours = (text: string) =>
   new Map(parse<{ dst: string; lladdr?: string }>(text).map(({ dst, lladdr }) => [dst, lladdr ?? '']));
 
+/** Reading tens of thousands of chains takes seconds of CPU time, whichever table is asked for. */
+const SAVE_TIMEOUT_MS = 120_000;
+
 type Program = 'iptables' | 'ip6tables';
 
 export class Kernel {
@@ -191,9 +194,12 @@ export class Kernel {
 
   private async rules(program: Program): Promise<string> {
     const tables = [
-      runOrThrow(this.command, `${program}-save`, ['-t', 'filter']),
+      runOrThrow(this.command, `${program}-save`, ['-t', 'filter'], { timeoutMs: SAVE_TIMEOUT_MS }),
       // The proxy's own chains have several lines for each endpoint in the cluster.
-      runOrThrow(this.command, `${program}-save`, ['-t', 'nat'], { omitLines: [':KUBE-', '-A KUBE-'] }),
+      runOrThrow(this.command, `${program}-save`, ['-t', 'nat'], {
+        timeoutMs: SAVE_TIMEOUT_MS,
+        omitLines: [':KUBE-', '-A KUBE-'],
+      }),
     ];
     return (await Promise.all(tables)).join('');
   }

@@ -11,13 +11,7 @@ import type { Owner, ProxyState } from './model.js';
 import type { Proxier } from './proxier.js';
 import { Rejections } from './rejections.js';
 import type { DnsHeartbeat } from './dns-heartbeat.js';
-import {
-  fullTransactions,
-  partialTransactions,
-  renderRules,
-  type RenderOptions,
-  type Rules,
-} from './render.js';
+import { fullTransactions, partialTransactions, renderRules, type RenderOptions, type Rules } from './render.js';
 
 export interface IptablesProxierDeps {
   readonly command: Command;
@@ -201,7 +195,12 @@ export class IptablesProxier implements Proxier {
       await runOrThrow(command, 'sysctl', ['-qw', 'net/ipv4/conf/all/route_localnet=1']);
     }
     const saved = await Promise.all(
-      ['filter', 'nat'].map((table) => runOrThrow(command, `${this.program}-save`, ['-t', table], { omitLines: ['-A KUBE-'] })),
+      ['filter', 'nat'].map((table) =>
+        runOrThrow(command, `${this.program}-save`, ['-t', table], {
+          timeoutMs: RESTORE_TIMEOUT_MS,
+          omitLines: ['-A KUBE-'],
+        }),
+      ),
     );
     const present = new Map(['filter', 'nat'].map((table, i) => [table, new Set(saved[i]?.split('\n'))]));
     const ours = [...(present.get('nat') ?? [])]

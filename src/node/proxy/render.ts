@@ -441,10 +441,7 @@ export function trialTransaction(state: ProxyState, options: RenderOptions): str
     chains
       .flatMap((block) => [...block.values()].flat())
       .map((line) => line.replace(/-j KUBE-[\w-]+$/, '-j RETURN') as Iptables);
-  return (
-    write('filter', [[TRIAL, together([filter])]], []) +
-    write('nat', [[TRIAL, together([nat, ...blocks])]], [])
-  );
+  return write('filter', [[TRIAL, together([filter])]], []) + write('nat', [[TRIAL, together([nat, ...blocks])]], []);
 }
 
 export const END_OF_TRIAL = write('filter', [], [TRIAL]) + write('nat', [], [TRIAL]);

@@ -9,6 +9,7 @@ import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import { Informer } from '../../../src/client/informer.js';
 import { KernelEvents, RULES } from '../../../src/node/network/kernel-events.js';
 import { NodeNetwork } from '../../../src/node/network/network.js';
+import { IptablesProxier } from '../../../src/node/proxy/iptables-proxier.js';
 import { createProxy, type Proxy } from '../../../src/node/proxy/proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { TwoNodes, type Place } from './lab.js';
@@ -181,6 +182,17 @@ for (const mode of ['direct', 'vxlan'] as const) {
     it('answers host ports on the node', async () => {
       assert.match(await fetchText(lab.node(2), 'http://192.0.2.1:8088/'), /^pod0 192\.0\.2\.2/);
       assert.match(await fetchText(lab.node(1), 'http://127.0.0.1:8088/'), /^pod0 /);
+    });
+
+    it('finds its jumps in what iptables lists, so that missed events cause no rewrite', async () => {
+      const options = {
+        clusterCidr: '10.244.0.0/16',
+        masqueradeMark: 0x4000,
+        masqueradeAll: false,
+        localhostNodePorts: true,
+      };
+      const proxier = new IptablesProxier({ ...deps, command: lab.commandOf(1) }, options);
+      await until('intact', () => proxier.isIntact());
     });
 
     it('mends rules that somebody flushed, at once', async () => {

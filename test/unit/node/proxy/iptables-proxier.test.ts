@@ -83,7 +83,9 @@ describe('the iptables proxy', () => {
     const cluster = Array.from({ length: 199 }, (_, at) => endpoint(`10.244.1.${at}`, 80));
     const count = CHAINS_PER_TRANSACTION / 200 + 1;
     const state = stateOf(
-      ...Array.from({ length: count }, (_, at) => servicePort({ name: `default/s${at}`, clusterIp: `10.96.0.${at}`, cluster })),
+      ...Array.from({ length: count }, (_, at) =>
+        servicePort({ name: `default/s${at}`, clusterIp: `10.96.0.${at}`, cluster }),
+      ),
     );
     await proxier.sync(state, true);
     const texts = kernel.written();
@@ -97,16 +99,27 @@ describe('the iptables proxy', () => {
     const stale = 'KUBE-SEP-AAAAAAAAAAAAAAAA';
     kernel.saved = { nat: [...declared, stale].map((chain) => `:${chain} - [0:0]\n`).join('') };
     await proxier.sync(state, true);
-    assert.deepEqual(kernel.written().map((text) => text.match(/^-X .*/gm)), [null, [`-X ${stale}`]]);
+    assert.deepEqual(
+      kernel.written().map((text) => text.match(/^-X .*/gm)),
+      [null, [`-X ${stale}`]],
+    );
     await proxier.sync(stateOf(), false);
     assert.equal(kernel.written().join('').match(/^-X /gm)?.length, count * 200);
     await proxier.sync(state, false);
-    assert.deepEqual(kernel.written().map((text) => text.includes(':KUBE-SERVICES')), [false, true]);
+    assert.deepEqual(
+      kernel.written().map((text) => text.includes(':KUBE-SERVICES')),
+      [false, true],
+    );
   });
 
   it('knows whether its jumps are still there', async () => {
     await proxier.sync(stateOf(web(A)), true);
-    const jumps = [...kernel.written().join('').matchAll(/^-I (\S+) 1 (.*)$/gm)].map(([, chain, rule]) => `-A ${chain} ${rule}\n`);
+    const jumps = [
+      ...kernel
+        .written()
+        .join('')
+        .matchAll(/^-I (\S+) 1 (.*)$/gm),
+    ].map(([, chain, rule]) => `-A ${chain} ${rule}\n`);
     kernel.broken.set('iptables', { stdout: jumps.join('') });
     assert.equal(await proxier.isIntact(), true);
     kernel.broken.set('iptables', { stdout: jumps.filter((line) => !line.includes('KUBE-POSTROUTING')).join('') });

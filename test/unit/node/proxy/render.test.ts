@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import type { ServicePortState } from '../../../../src/node/proxy/model.js';
-import { chainName, partialTransactions, render, renderRules, type RenderOptions, type Rules } from '../../../../src/node/proxy/render.js';
+import {
+  chainName,
+  partialTransactions,
+  render,
+  renderRules,
+  type RenderOptions,
+  type Rules,
+} from '../../../../src/node/proxy/render.js';
 import { endpoint, servicePort, type Plain } from './states.js';
 
 const options: RenderOptions = {
