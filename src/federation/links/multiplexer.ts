@@ -144,6 +144,10 @@ class Channel extends Duplex {
     this.holding.release();
     this.memory.releaseWindow(this.window - FIRST_WINDOW);
     done(error);
+    // Unread data no longer counts, so a handler that is still at work must not keep it. After `close`, reading emits nothing.
+    process.nextTick(() => {
+      while (this.readableLength > 0 && this.read() !== null);
+    });
   }
 
   private acknowledge(): void {

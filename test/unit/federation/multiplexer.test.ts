@@ -102,7 +102,7 @@ describe('the multiplexer of a link', () => {
       const small = await receiving(memory, [frame(1, 1, 0), frame(2, 1, 100, 100)]);
       const ends = [small];
       for (let i = 0; i < 4; i++) ends.push(await receiving(memory, unread(20)));
-      const buffered = open(ends.flatMap(({ streams }) => streams)).reduce((sum, one) => sum + one.readableLength, 0);
+      const buffered = ends.flatMap(({ streams }) => streams).reduce((sum, one) => sum + one.readableLength, 0);
       assert.ok(buffered > MIB && buffered <= limits.linkBytes, `${buffered} bytes`);
       assert.equal(open(small.streams).length, 1);
       for (const { multiplexer } of ends) multiplexer.close();
