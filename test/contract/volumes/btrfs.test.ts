@@ -14,6 +14,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { systemCommand } from '../../../src/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { sealCommand } from '../../../src/federation/volumes/pinned-stream.js';
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';
 import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
@@ -213,16 +214,19 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal((await there.list('data')).length, 2);
   });
 
+  /** Only its deadlines are on that clock. */
+  function workerOnManualClock() {
+    const manual = new ManualClock();
+    const clock = { sleep: systemClock.sleep.bind(systemClock), timer: manual.timer.bind(manual) };
+    return { manual, worker: { ...WORKER, clock } };
+  }
+
   it("end a worker's copy that stalls, or that its next one replaces", async () => {
     const source = await withRows(ROWS);
     const stream = Buffer.concat(await (await source.send('data', FIRST, undefined, signal)).toArray());
     const { pool } = await machine();
     const there = await snapshotsOf(pool);
-    const manual = new ManualClock();
-    const worker = {
-      ...WORKER,
-      clock: { sleep: systemClock.sleep.bind(systemClock), timer: manual.timer.bind(manual) },
-    };
+    const { manual, worker } = workerOnManualClock();
     const halfSent = async () => {
       const content = new PassThrough();
       content.write(stream.subarray(0, MIB / 2));
@@ -238,6 +242,37 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await there.receive('data', FIRST, Readable.from([stream]), undefined, worker);
     assert.match(String(await replaced.failure), /another copy of data is arriving/);
     assert.ok(ROWS.equals(await readFile(join(await there.pathOf('data', FIRST), 'rows'))));
+  });
+
+  it("end a worker's copy that is complete, and leaves btrfs waiting at a named pipe", async () => {
+    const command = (type: number, attributes: Record<number, string> = {}) => {
+      const parts = Object.entries(attributes)
+        .map(([key, text]) => `${String.fromCharCode(Number(key), 0, text.length, 0)}${text}`)
+        .join('');
+      const whole = Buffer.from(String.fromCharCode(parts.length, 0, 0, 0, type, 0, 0, 0, 0, 0) + parts, 'latin1');
+      sealCommand(whole);
+      return whole;
+    };
+    const [uuid, zero] = ['u'.repeat(16), '\0'.repeat(8)];
+    const [SUBVOL, MKFILE, MKFIFO, CLONE, END] = [1, 3, 6, 16, 21];
+    const stream = Buffer.concat([
+      Buffer.from('btrfs-stream\0\x01\0\0\0'),
+      command(SUBVOL, { 15: 'data@1.1', 1: uuid, 2: zero }),
+      command(MKFILE, { 15: 'file', 3: zero }),
+      command(MKFIFO, { 15: 'pipe', 3: zero }),
+      command(CLONE, { 15: 'file', 18: zero, 20: uuid, 21: zero, 22: 'pipe', 23: zero, 24: zero }),
+      command(END),
+    ]);
+    const { pool } = await machine();
+    const there = await snapshotsOf(pool);
+    const { manual, worker } = workerOnManualClock();
+    const failure = there
+      .receive('data', FIRST, Readable.from([stream]), undefined, worker)
+      .catch((error: unknown) => error);
+    while (!existsSync(join(pool.mount, 'copies/data@1.1/pipe'))) await systemClock.sleep(5);
+    await manual.advance(STALL_MS);
+    assert.match(String(await failure), /btrfs receive does not end/);
+    assert.deepEqual(await readdir(join(pool.mount, 'copies')), []);
   });
 
   it('have copies that are whole after a power failure as soon as they are received', async () => {

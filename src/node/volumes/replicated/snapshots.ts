@@ -8,13 +8,13 @@ import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Transform, type Readable } from 'node:stream';
 import { runOrThrow, type Command } from '../../../host/command.js';
-import type { Clock } from '../../../base/clock.js';
+import type { Cancel, Clock } from '../../../base/clock.js';
 import { renameForGood } from '../../../base/directories.js';
 import { KeyedMutex } from '../keyed-mutex.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';
 import { OutgoingClones } from './outgoing-clones.js';
-import { paced } from './pace.js';
+import { paced, STALL_MS } from './pace.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 import { receiveThrough, sendSnapshot, snapshotRemover } from './subvolumes.js';
 import { checkedStream, confinedReceive, foreignUuids } from './untrusted-stream.js';
@@ -42,7 +42,7 @@ export interface FromWorker {
 interface Confinement extends FromWorker {
   readonly volume: string;
   readonly path: string;
-  readonly signal: AbortSignal;
+  readonly abort: AbortController;
 }
 
 interface Found {
@@ -156,7 +156,7 @@ export class Snapshots {
     const abort = new AbortController();
     this.fromWorkers.get(volume)?.abort(new Error(`another copy of ${volume} is arriving`));
     this.fromWorkers.set(volume, abort);
-    const confinement = { ...fromWorker, volume, path, signal: abort.signal };
+    const confinement = { ...fromWorker, volume, path, abort };
     try {
       await this.turns.take(volume, () =>
         this.keep(path, content, isWanted, () => this.receiveFromWorker(content, confinement)),
@@ -201,20 +201,28 @@ export class Snapshots {
   /** The stream may create that snapshot and touch nothing else. The kernel's quota also counts metadata, and what the parent has. */
   private async receiveFromWorker(
     content: Readable,
-    { volume, path, clock, bytes, signal }: Confinement,
+    { volume, path, clock, bytes, abort }: Confinement,
   ): Promise<void> {
     const foreign = foreignUuids(await this.btrfs('subvolume', 'list', '-u', '-R', this.root), volume);
     const room = await this.whileThereIsRoom();
     const mountPoint = join(this.root, 'confined');
     await mkdir(mountPoint, { recursive: true, mode: 0o700 });
-    signal.throwIfAborted();
+    abort.signal.throwIfAborted();
     const checked: Transform = checkedStream(basename(path), foreign, async () => {
       while (!checked.destroyed && !(await exists(path))) await clock.sleep(CREATION_POLL_MS);
       if (checked.destroyed) return;
       await this.btrfs('qgroup', 'limit', String(Math.ceil(QUOTA_FACTOR * bytes + QUOTA_SLACK_BYTES)), path);
     });
-    signal.addEventListener('abort', () => checked.destroy(signal.reason as Error));
-    await receiveThrough(content, [paced(clock), room, checked], confinedReceive(this.received, mountPoint));
+    // A complete stream can still make btrfs wait for ever, at a named pipe.
+    let cancel: Cancel | undefined;
+    const pace = paced(clock).once('end', () => {
+      cancel = clock.timer(STALL_MS, () => abort.abort(new Error('btrfs receive does not end')));
+    });
+    try {
+      await receiveThrough(content, [pace, room, checked], confinedReceive(this.received, mountPoint), abort.signal);
+    } finally {
+      cancel?.();
+    }
     // Snapshots of it would inherit the limit, also after the volume has grown.
     await this.btrfs('qgroup', 'limit', 'none', path);
   }

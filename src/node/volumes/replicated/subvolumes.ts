@@ -34,13 +34,15 @@ export function sendSnapshot(
   return content;
 }
 
-/** Runs a `btrfs receive` on what comes out of the last stage. When a stage fails it is killed. The stages are destroyed in the end. */
+/** Runs a `btrfs receive` on what comes out of the last stage. When a stage fails or `signal` aborts, it is killed. The stages are destroyed in the end. */
 export async function receiveThrough(
   content: Readable,
   stages: readonly Transform[],
   [program, ...args]: readonly [string, ...string[]],
+  signal?: AbortSignal,
 ): Promise<void> {
   const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
+  signal?.addEventListener('abort', () => child.kill('SIGKILL'));
   let said = '';
   child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
   const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
@@ -55,6 +57,7 @@ export async function receiveThrough(
     for (const stage of stages) stage.destroy();
   }
   const code = await ended;
+  if (code === null) signal?.throwIfAborted();
   if (code !== 0) throw new Error(`btrfs receive ended with ${code}: ${said.trim()}`);
 }
 
