@@ -198,7 +198,10 @@ for (const kind of ['S3', 'SFTP']) {
       await assert.rejects(open().list(), { code: 'ERR_NO_REPOSITORY' });
       await open().create();
       const strangers = { accessKeyId: 'unknown', sshKey: 'not a key' };
-      await assert.rejects(open(undefined, strangers).list(), { code: 'ERR_BACKUP' });
+      await assert.rejects(open(undefined, strangers).list(), {
+        code: /^ERR_(BACKUP|RESTIC_TIMEOUT)$/,
+        message: kind === 'S3' ? /Access Key|Access Denied|Forbidden/ : /^restic snapshots failed/,
+      });
       await assert.rejects(open(undefined, { passphrase: 'another' }).list(), {
         code: 'ERR_BACKUP',
         message: /wrong password/,

@@ -32,7 +32,8 @@ export const BACKUP_ANNOTATION = {
 export class BackupError extends Error {
   constructor(
     message: string,
-    readonly code: 'ERR_BACKUP' | 'ERR_RESTIC_MISSING' | 'ERR_NO_REPOSITORY' | 'ERR_NO_ROOM' = 'ERR_BACKUP',
+    readonly code:
+      'ERR_BACKUP' | 'ERR_RESTIC_MISSING' | 'ERR_RESTIC_TIMEOUT' | 'ERR_NO_REPOSITORY' | 'ERR_NO_ROOM' = 'ERR_BACKUP',
   ) {
     super(message);
   }

@@ -11,12 +11,14 @@ import {
   type Manifest,
   type StoredBackup,
 } from '../../../api/backups/catalog.js';
-import { BackupError, type Part } from '../../../api/backups/resources.js';
+import { BackupError, hasBackupCode, type Part } from '../../../api/backups/resources.js';
 import type { Bytes, FileContent, PipedOptions } from '../../../host/piped-command.js';
 import type { Restic } from './restic.js';
 
 /** A stopping agent waits for it. */
 const CLEANUP_MS = 10_000;
+/** For a target to show that it can be read. */
+const ANSWER_MS = 30_000;
 const SHORT_MS = 10 * 60_000;
 export const TRANSFER_MS = 12 * 3_600_000;
 const MAX_MANIFEST_BYTES = 16 * 2 ** 20;
@@ -44,7 +46,13 @@ export class Repository {
 
   /** Throws `ERR_NO_REPOSITORY` when the target answers that it has none. */
   async list(): Promise<StoredBackup[]> {
-    const text = await this.restic.run(['snapshots', '--no-lock', '--json'], { timeoutMs: SHORT_MS });
+    const list = (timeoutMs: number) => this.restic.run(['snapshots', '--no-lock', '--json'], { timeoutMs });
+    const text = await list(ANSWER_MS).catch(async (error: unknown) => {
+      if (!hasBackupCode(error, 'ERR_RESTIC_TIMEOUT')) throw error;
+      // From 0.17 on, restic retries for 15 minutes, even with a wrong access key. One small file tells that from a large repository.
+      await this.restic.run(['cat', '--no-lock', 'config'], { timeoutMs: ANSWER_MS });
+      return list(SHORT_MS);
+    });
     const snapshots = (JSON.parse(text) ?? []) as readonly { readonly id: string; readonly tags?: string[] }[];
     return backupsIn(snapshots.map(({ id, tags = [] }) => ({ id, tags })));
   }

@@ -110,8 +110,10 @@ export class Restic {
     }
     if (code === NO_REPOSITORY || (code === 1 && NO_CONFIG.test(stderr)))
       return new BackupError('there is no repository at the target', 'ERR_NO_REPOSITORY');
-    const what = code === TIMED_OUT ? `took longer than ${Math.round(timeoutMs / 60_000)} minutes` : 'failed';
-    return new BackupError([`restic ${verb} ${what}`, this.reasonIn(stderr)].filter(Boolean).join(': '));
+    const text = (what: string) => [`restic ${verb} ${what}`, this.reasonIn(stderr)].filter(Boolean).join(': ');
+    if (code !== TIMED_OUT) return new BackupError(text('failed'));
+    const limit = timeoutMs < 120_000 ? `${timeoutMs / 1000} s` : `${Math.round(timeoutMs / 60_000)} minutes`;
+    return new BackupError(text(`took longer than ${limit}`), 'ERR_RESTIC_TIMEOUT');
   }
 
   /** Its first words name the cause and its last the consequence; stack traces and retries lie between. */

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '../../../../../src/host/command.js';
+import { TIMED_OUT } from '../../../../../src/host/piped-command.js';
 import { Repository } from '../../../../../src/node/volumes/backup/repository.js';
 import { Restic } from '../../../../../src/node/volumes/backup/restic.js';
 
@@ -10,6 +11,29 @@ describe('a restic repository', () => {
   let scratch: string;
   before(async () => (scratch = await mkdtemp(join(tmpdir(), 'skein-restic-'))));
   after(() => rm(scratch, { recursive: true }));
+
+  function open(command: Command, signal = new AbortController().signal): Repository {
+    const credentials = { passphrase: 'passphrase', accessKeyId: 'id', secretAccessKey: 'secret' };
+    return new Repository(
+      new Restic({ command, scratch, machine: 'here' }, { url: 's3:host/bucket' }, credentials, signal),
+    );
+  }
+
+  /** restic needs so many seconds for each verb. */
+  const taking = (seconds: Readonly<Record<string, number>>): Command => ({
+    run(_, args) {
+      const [limit, verb] = [Number(args[args.indexOf('restic') - 1]), args[args.indexOf('--quiet') + 1] ?? ''];
+      const code = (seconds[verb] ?? 0) > limit ? TIMED_OUT : 0;
+      return Promise.resolve({ code, stdout: '[]', stderr: code === 0 ? '' : 'retrying: unknown access key\n' });
+    },
+  });
+
+  it('gives up early on a target that restic keeps retrying, and waits for a large repository', async () => {
+    await assert.rejects(open(taking({ snapshots: 900, cat: 900 })).list(), {
+      message: 'restic cat took longer than 30 s: retrying: unknown access key',
+    });
+    assert.deepEqual(await open(taking({ snapshots: 300, cat: 2 })).list(), []);
+  });
 
   it('removes the lock of an interrupted command, and reports the interruption even if that fails', async () => {
     const [stop, reason] = [new AbortController(), new Error('stopped')];
@@ -21,14 +45,7 @@ describe('a restic repository', () => {
         return Promise.resolve({ code: 1, stdout: '', stderr: '' });
       },
     };
-    const credentials = { passphrase: 'p', accessKeyId: 'a', secretAccessKey: 's' };
-    const restic = new Restic(
-      { command, scratch, machine: 'here' },
-      { url: 's3:host/bucket' },
-      credentials,
-      stop.signal,
-    );
-    await assert.rejects(new Repository(restic).prune(true), reason);
+    await assert.rejects(open(command, stop.signal).prune(true), reason);
     assert.deepEqual(started, [
       ['prune', false],
       ['unlock', false],
