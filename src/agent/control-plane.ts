@@ -9,7 +9,7 @@ import { Informer } from '../client/informer.js';
 import type { FrontProxyAuthority } from '../control/controllers/extensionauthentication/controller.js';
 import { challengeProbe } from '../control/controllers/gateway/acme/challenge-probe.js';
 import { acmeIssuer } from '../control/controllers/gateway/acme/issuer.js';
-import { createControllers } from '../control/controllers/index.js';
+import { createControllers, type ControllerEnvironment } from '../control/controllers/index.js';
 import {
   createPodCidrAllocator,
   type PodCidrAllocatorDeps,
@@ -33,6 +33,7 @@ import {
 import { machinePorts, type MachinePorts } from './machine-ports.js';
 import type { MeshView } from './mesh.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
+import { MajorityWatch } from '../cluster/majority-watch.js';
 import { serviceEndpointOf } from '../cluster/network/path-summary.js';
 import { RoleLeases } from '../cluster/role-leases.js';
 import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
@@ -82,7 +83,10 @@ export function createControlPlane(
   const { clock, log, metrics } = base;
   const { transport, membership } = mesh;
   const watch = createMachineWatch(base, mesh, replica);
-  const factories = settings.safeMode ? {} : roleFactories(base, settings, authority, mesh, watch, api, registry);
+  const majority = new MajorityWatch({ ...base, replica });
+  const factories = settings.safeMode
+    ? {}
+    : roleFactories({ ...base, majority }, settings, authority, mesh, watch, api, registry);
   const roles = new RoleRunner(clock, transport.self.id, factories, log);
   // They publish the CAs and sign tokens in Secrets.
   authority.keyring.onKeysChange(() => roles.restart('controllers'));
@@ -116,11 +120,11 @@ export function createControlPlane(
     },
   };
   if (settings.safeMode) return [watch, listeners];
-  return [watch, roles, leases.controller, minority, listeners];
+  return [watch, majority, roles, leases.controller, minority, listeners];
 }
 
 function roleFactories(
-  base: ComponentBase,
+  base: ComponentBase & Pick<ControllerEnvironment, 'majority'>,
   settings: ControlPlaneSettings,
   { identity, keyring, ipv6 }: Authority,
   { membership, podAnswers }: MeshView,

@@ -15,6 +15,17 @@ import { removePeer, type PeerRemoval } from './peer-removal.js';
 /** How soon a refused client may try again, in seconds. */
 const RETRY_AFTER_SECONDS = 5;
 
+/**
+ * A request that writes nothing, and is answered with 200 once a majority has the sequencer's whole log. It names a resource
+ * that does not exist, so that a sequencer of an earlier release answers 404.
+ */
+export const CONFIRM_MAJORITY = {
+  confirmMajority: true,
+  group: 'internal.skein.dev',
+  version: 'v1',
+  resource: 'majorities',
+} as const;
+
 export interface MajorityDeps {
   readonly policies: KindPolicies;
   readonly metrics: Metrics;
@@ -24,6 +35,7 @@ export interface MajorityDeps {
 
 /** What the guard looks at of a request. */
 interface Request extends Partial<PeerRemoval> {
+  readonly confirmMajority?: boolean;
   readonly subresource?: string;
   readonly group?: string;
   readonly resource?: string;
@@ -48,6 +60,7 @@ export function majorityExecutor(executor: WriteExecutor, deps: MajorityDeps): W
     if (!standing) return executor(transaction, submitted);
     const request = submitted as Request;
     if (request.removePeer) return removePeer(transaction, standing, request.removePeer);
+    if (request.confirmMajority) return { code: 200, body: {}, warnings: [], majority: true };
     const guard = new Guard(transaction, request, deps.policies, standing, refusals);
     const reply = executor(guard, submitted);
     return guard.concluded(reply);

@@ -17,6 +17,7 @@ import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { requestOf } from './clients.js';
 import type { IPAddress } from '../../src/api/types/networking-v1.js';
+import { ManualMajority } from '../../src/testing/manual-majority.js';
 
 const say = (line: string) => process.stdout.write(`      ${line}\n`);
 
@@ -58,7 +59,7 @@ describe('repairs after a merge', function () {
     const client = new InProcessClient({ store: replica, reads: new ObjectReads({ store: replica, clock }), random });
     const environment = { client, clock, random, log: silentLogger, metrics: noMetrics };
     const informers = new InformerSet(environment);
-    const deps = { ...environment, informers, events: eventRecorders(environment) };
+    const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
     const nodes = new Informer<Node>(environment, NODES);
     const events = deps.events('node-ipam');
     const running = [

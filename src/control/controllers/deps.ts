@@ -9,6 +9,7 @@ import type { Client } from '../../client/client.js';
 import { LAST_EVENTS_MS } from '../../client/event-gathering.js';
 import { createEventRecorder, type EventRecorder } from '../../client/event-recorder.js';
 import type { InformerSet } from './informer-set.js';
+import type { Majority } from './majority.js';
 
 /** What comes from outside the controllers. */
 export interface ControllerEnvironment {
@@ -17,6 +18,7 @@ export interface ControllerEnvironment {
   readonly random: Random;
   readonly log: Logger;
   readonly metrics: Metrics;
+  readonly majority: Majority;
 }
 
 /** What the controllers of one start share. */
@@ -29,7 +31,9 @@ export interface SharedDeps extends ControllerEnvironment {
 const TELL_OF_EACH_POD = new Set(['replicaset-controller', 'replication-controller']);
 
 /** One recorder a component, made when first asked for. */
-export function eventRecorders(environment: ControllerEnvironment): (component: string) => EventRecorder {
+export function eventRecorders(
+  environment: Omit<ControllerEnvironment, 'majority'>,
+): (component: string) => EventRecorder {
   const made = new Map<string, EventRecorder>();
   return (component) => {
     let recorder = made.get(component);

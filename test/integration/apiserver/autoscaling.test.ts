@@ -12,6 +12,7 @@ import type { Pod } from '../../../src/api/types/core-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { podAutoscalerController } from '../../../src/control/controllers/podautoscaler/controller.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { ExtensionServer } from './extension-server.js';
 
@@ -90,7 +91,7 @@ describe('autoscalers', function () {
     const informers = new InformerSet(environment);
     const versions = (group: string, kind: string) =>
       registry.all().filter((info) => info.group === group && info.kind === kind);
-    const deps = { ...environment, informers, events: eventRecorders(environment) };
+    const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
     for (const part of [podAutoscalerController(deps, { metrics, versions }), informers]) {
       await part.start();
       services.unshift(part);

@@ -20,6 +20,7 @@ import { CERTIFICATE_REQUESTS, type Request } from '../../../src/control/control
 import { certificateSignerController } from '../../../src/control/controllers/certificates/signer.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 
 const KEY = { name: 'ECDSA', namedCurve: 'P-256' } as const;
@@ -55,7 +56,7 @@ describe('certificate signing requests', function () {
       metrics: noMetrics,
     };
     const informers = new InformerSet(environment);
-    const deps = { ...environment, informers, events: eventRecorders(environment) };
+    const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
     nodes = informers.of<Node>(NODES);
     const { ca } = cluster;
     running.push(

@@ -12,6 +12,7 @@ import type { KubeObject } from '../../../src/api/object.js';
 import { customResourceCleanupController } from '../../../src/control/controllers/customresourcecleanup/controller.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 interface Answer {
@@ -239,7 +240,12 @@ describe('custom resources over HTTP', function () {
   function controllerDeps() {
     const { client } = cluster;
     const environment = { client, clock: systemClock, random: systemRandom, log: silentLogger, metrics: noMetrics };
-    return { ...environment, informers: new InformerSet(environment), events: eventRecorders(environment) };
+    return {
+      ...environment,
+      informers: new InformerSet(environment),
+      events: eventRecorders(environment),
+      majority: new ManualMajority(),
+    };
   }
 
   it('collects objects of kinds that came after the collector began', async () => {

@@ -13,6 +13,7 @@ import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceClaimControllers } from '../../../src/control/controllers/resourceclaim/controllers.js';
 import { createScheduler } from '../../../src/control/scheduler/scheduler.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { eventually } from '../../e2e/harness/wait.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
@@ -70,7 +71,12 @@ describe('dynamic resource allocation', function () {
       random: seededRandom(1),
     };
     const informers = new InformerSet(deps);
-    const controllers = resourceClaimControllers({ ...deps, informers, events: eventRecorders(deps) });
+    const controllers = resourceClaimControllers({
+      ...deps,
+      informers,
+      events: eventRecorders(deps),
+      majority: new ManualMajority(),
+    });
     const scheduler = createScheduler(deps, { initialBackoffMs: 5, maxBackoffMs: 20 });
     services = new ServiceGroup('test', [...controllers, informers, scheduler], silentLogger);
     await create(kinds.SERVICEACCOUNTS, 'default', {});

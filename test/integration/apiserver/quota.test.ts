@@ -10,6 +10,7 @@ import type { Pod } from '../../../src/api/types/core-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceQuotaController } from '../../../src/control/controllers/resourcequota/controller.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { kubectlRuns, skipWithout } from './kubectl-runs.js';
 
@@ -68,7 +69,7 @@ describe('quotas and limits over HTTP', function () {
       metrics: noMetrics,
     };
     const informers = new InformerSet(environment);
-    const deps = { ...environment, informers, events: eventRecorders(environment) };
+    const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
     const all = resources();
     running = [resourceQuotaController(deps, { resources: () => all, auditMs: 500 }), informers];
     for (const service of running) await service.start();

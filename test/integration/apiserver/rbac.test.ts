@@ -14,6 +14,7 @@ import { CLUSTERROLES, DEFAULT_POLICY } from '../../../src/control/controllers/b
 import { clusterRoleAggregationController } from '../../../src/control/controllers/clusterroleaggregation/controller.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { MAIN_KUBECTLS, startCluster, type Result, type TestCluster } from './cluster.js';
 import { skipWithout } from './kubectl-runs.js';
 
@@ -21,7 +22,7 @@ import { skipWithout } from './kubectl-runs.js';
 async function startPolicy({ client, store }: TestCluster): Promise<() => Promise<void>> {
   const environment = { client, clock: systemClock, random: systemRandom, log: silentLogger, metrics: noMetrics };
   const informers = new InformerSet(environment);
-  const deps = { ...environment, informers, events: eventRecorders(environment) };
+  const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
   const controllers = [bootstrapPolicyController(deps), clusterRoleAggregationController(deps)];
   for (const service of [...controllers, informers]) await service.start();
   const wanted = Object.values(DEFAULT_POLICY).flat().length;

@@ -24,6 +24,7 @@ import { ipAddressController } from '../../../src/control/controllers/servicecid
 import { serviceCidrController } from '../../../src/control/controllers/servicecidr/controller.js';
 import { attributesClassProtectionController } from '../../../src/control/controllers/volumeprotection/attributes-classes.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 describe('kinds that protect what refers to them', function () {
@@ -43,7 +44,7 @@ describe('kinds that protect what refers to them', function () {
       metrics: noMetrics,
     };
     const informers = new InformerSet(environment);
-    const deps = { ...environment, informers, events: eventRecorders(environment) };
+    const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
     const all = [
       serviceCidrController(deps, { serviceCidr: '10.96.0.0/16', clusterCidr: '10.244.0.0/16' }),
       ipAddressController(deps),

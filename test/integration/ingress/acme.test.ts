@@ -21,6 +21,7 @@ import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { freePort } from '../../support/ports.js';
 import { eventually, makeCertificate, ProxyBench } from './harness.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
+import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { providerSecret, startNameServer, type NameServer } from '../dns-providers/name-server.js';
 
 const tlsAnswer = (port: number) =>
@@ -71,7 +72,7 @@ describe('certificates for Ingresses', function () {
     });
     const environment = { client, clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: noMetrics };
     const informers = new InformerSet(environment);
-    const deps = { ...environment, informers, events: eventRecorders(environment) };
+    const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
     const options = { issuer: acmeIssuer, probe: challengeProbe(httpPort), dns: dnsNetwork(environment) };
     running.push(acmeController(deps, options), informers);
     for (const service of running.toReversed()) await service.start();

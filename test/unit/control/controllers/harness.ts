@@ -10,11 +10,13 @@ import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { eventRecorders, type SharedDeps } from '../../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../../src/control/controllers/informer-set.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualMajority } from '../../../../src/testing/manual-majority.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 
 export interface Harness extends SharedDeps {
   readonly client: MemoryClient;
   readonly clock: ManualClock;
+  readonly majority: ManualMajority;
   /** Starts informers and these controllers; all are stopped by {@link stop}. */
   run(...controllers: Service[]): Promise<void>;
   stop(): Promise<void>;
@@ -28,6 +30,7 @@ export function harness(seed = 1, client?: MemoryClient, clock = new ManualClock
   const running: Service[] = [];
   return {
     ...environment,
+    majority: new ManualMajority(),
     informers,
     events: eventRecorders(environment),
     async run(...controllers) {

@@ -1,0 +1,33 @@
+/** A {@link Majority} that a test switches. It starts as held. */
+import type { Majority } from '../control/controllers/majority.js';
+
+export class ManualMajority implements Majority {
+  private readonly listeners = new Set<() => void>();
+  private isHeld = true;
+  private isReachable = true;
+
+  held(): boolean {
+    return this.isHeld;
+  }
+
+  confirm(): Promise<boolean> {
+    return Promise.resolve(this.isHeld && this.isReachable);
+  }
+
+  onChange(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
+  }
+
+  set(held: boolean): void {
+    this.isReachable = held;
+    if (held === this.isHeld) return;
+    this.isHeld = held;
+    for (const listener of this.listeners) listener();
+  }
+
+  /** The first seconds of a partition: `held` is still true, but `confirm` fails. */
+  loseUnnoticed(): void {
+    this.isReachable = false;
+  }
+}
