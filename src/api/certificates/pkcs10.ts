@@ -2,10 +2,13 @@
 import 'reflect-metadata';
 import { Pkcs10CertificateRequest, SubjectAlternativeNameExtension, X509Certificate } from '@peculiar/x509';
 
+/** The only reading of a request: approvers judge these values, and the certificate is built from them. */
 export interface ParsedRequest {
-  /** Empty when there is none. */
+  /** The last one, as in Kubernetes. Empty when there is none. */
   readonly commonName: string;
   readonly organizations: readonly string[];
+  /** The other attributes of the subject, such as the organizational unit. `type` is an object identifier. */
+  readonly otherAttributes?: readonly { readonly type: string; readonly value: string }[];
   readonly dnsNames: readonly string[];
   readonly emails: readonly string[];
   readonly ips: readonly string[];
@@ -13,6 +16,10 @@ export interface ParsedRequest {
 }
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----/;
+/** Country, province, locality, street, postal code, organizational unit and serial number, as upstream; and Kubernetes' user uid. */
+const OTHER_ATTRIBUTES = ['6', '8', '7', '9', '17', '11', '5']
+  .map((arc) => `2.5.4.${arc}`)
+  .concat('1.3.6.1.4.1.57683.2');
 const BLOCKS = new RegExp(BLOCK.source, 'g');
 
 /** A request that cannot be used; the message is upstream's. */
@@ -43,6 +50,7 @@ export function parseRequest(base64: string): ParsedRequest {
     return {
       commonName: subject.getField('CN').at(-1) ?? '',
       organizations: subject.getField('O'),
+      otherAttributes: OTHER_ATTRIBUTES.flatMap((type) => subject.getField(type).map((value) => ({ type, value }))),
       dnsNames: of('dns'),
       emails: of('email'),
       ips: of('ip'),

@@ -76,3 +76,9 @@ export function signerProblem(
 ): string | undefined {
   return JUDGES.get(signerName)?.(request, usages);
 }
+
+/** What the certificate names. No person reads a kubelet's request, so it gets only what the rules above have judged. */
+export function grantedNames(signerName: string, request: ParsedRequest): ParsedRequest {
+  const isKubelet = signerName === KUBELET_CLIENT_SIGNER || signerName === KUBELET_SERVING_SIGNER;
+  return isKubelet ? { ...request, otherAttributes: [] } : request;
+}

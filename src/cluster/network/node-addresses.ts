@@ -25,7 +25,8 @@ export function verifiedAs(node: string) {
     servername: node,
     checkServerIdentity(host: string, certificate: PeerCertificate): Error | undefined {
       // A certificate also lists its machine's host name, which may be another node's name.
-      const holder = String(certificate.subject?.CN ?? '');
+      const holder: unknown = certificate.subject?.CN ?? '';
+      if (typeof holder !== 'string') return new Error('the certificate has several common names');
       if (!holder.startsWith(NODE_USER)) return checkServerIdentity(host, certificate);
       if (holder === NODE_USER + node) return undefined;
       return new Error(`node ${holder.slice(NODE_USER.length)} answers at this address, not ${node}`);

@@ -22,6 +22,8 @@ export interface Credentials {
     readonly expiresMs?: number;
     /** The peer that it was made for, of a peer's own. */
     readonly peer?: string;
+    /** It has several common names. Earlier releases approved such a request by one name and authenticated it by another. */
+    readonly isAmbiguous?: true;
   };
   /** The token of `Authorization: Bearer …`. */
   readonly bearerToken?: string;
@@ -65,6 +67,7 @@ export class Authenticator {
 
   /** Throws a 401 for a token that nobody recognises. The certificate wins over the token, as upstream's union does. */
   async authenticate({ certificate, bearerToken }: Credentials): Promise<UserInfo> {
+    if (certificate?.isAmbiguous) throw unauthorized();
     if (certificate !== undefined && certificate.commonName !== '') {
       const { commonName, organizations, uid, fingerprint, peer } = certificate;
       if (peer !== undefined && this.isRevoked(peer)) throw unauthorized();
@@ -108,9 +111,10 @@ const listOf = (value: string | string[] | undefined): string[] =>
 /** The subject of a verified peer certificate. Node gives an attribute that occurs more than once as an array. */
 export function subjectOf(certificate: PeerCertificate | undefined): Credentials['certificate'] {
   const subject = certificate?.subject as Record<string, string | string[]> | undefined;
-  const commonName = listOf(subject?.['CN'])[0];
+  const [commonName, ...moreNames] = listOf(subject?.['CN']);
   const uid = subject?.[UID_ATTRIBUTE];
   if (commonName === undefined) return undefined;
+  if (moreNames.length > 0) return { commonName: '', organizations: [], isAmbiguous: true };
   const fingerprint = certificate?.fingerprint256?.replaceAll(':', '').toLowerCase();
   const peer = peerIn(certificate?.subjectaltname);
   const expiresMs = Date.parse(certificate?.valid_to ?? '');

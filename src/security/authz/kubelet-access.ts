@@ -87,5 +87,5 @@ export function kubeletAuthorization({ authenticator, authorizer }: KubeletAcces
 export function certificateUser(request: IncomingMessage): UserInfo | undefined {
   const socket = request.socket as TLSSocket;
   const subject = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;
-  return subject && { name: subject.commonName, groups: subject.organizations };
+  return subject?.commonName ? { name: subject.commonName, groups: subject.organizations } : undefined;
 }

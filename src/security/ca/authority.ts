@@ -23,6 +23,7 @@ import {
 } from '@peculiar/x509';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
+import { alternativeNames, subjectName, type CertificateNames } from './certificate-names.js';
 import { usageExtensions } from './certificate-usages.js';
 import { peerUri } from './peer-uri.js';
 import {
@@ -74,8 +75,9 @@ export interface ClientRequest {
   readonly lifeMs?: number;
 }
 
-/** What a certificate is to be good for. */
+/** Whom a certificate is to name, and what it is to be good for. */
 export interface SigningOrder {
+  readonly names: CertificateNames;
   /** Kubernetes' names, e.g. `client auth` (`certificates.k8s.io/v1 KeyUsage`). */
   readonly usages: readonly string[];
   /** Milliseconds; a year unless told. */
@@ -202,18 +204,17 @@ export class ClusterCa {
   }
 
   /**
-   * Signs a certificate request with the subject and alternative names that it asks for, for these uses alone. Who may have
-   * what has been decided before. Throws when the request's own signature is wrong or a use cannot be expressed.
+   * Signs the key of a certificate request. Nothing else is copied from the request, so the certificate has only the names that
+   * the caller has judged. Throws when the request's own signature is wrong, or a name or a use cannot be expressed.
    */
-  async signRequest(csrPem: string, { usages, lifeMs }: SigningOrder): Promise<string> {
+  async signRequest(csrPem: string, { names, usages, lifeMs }: SigningOrder): Promise<string> {
     const csr = new Pkcs10CertificateRequest(csrPem);
     if (!(await csr.verify())) throw new Error('the certificate request is not signed by its own key');
     const nowMs = this.deps.clock.nowMs();
     const endMs = Math.min(nowMs + (lifeMs ?? YEAR_MS), this.certificate.notAfter.getTime());
-    const names = csr.extensions.filter((extension) => extension instanceof SubjectAlternativeNameExtension);
     const certificate = await X509CertificateGenerator.create({
       serialNumber: serialNumber(this.deps.random),
-      subject: csr.subjectName,
+      subject: subjectName(names),
       issuer: this.certificate.subjectName,
       notBefore: new Date(nowMs - BACKDATE_MS),
       notAfter: new Date(endMs),
@@ -224,7 +225,7 @@ export class ClusterCa {
         new BasicConstraintsExtension(false, undefined, true),
         ...usageExtensions(usages),
         await AuthorityKeyIdentifierExtension.create(this.certificate),
-        ...names,
+        ...alternativeNames(names),
       ],
     });
     return certificate.toString('pem');
@@ -248,7 +249,7 @@ export class ClusterCa {
     const endMs = Math.min(nowMs + (lifeMs ?? YEAR_MS), this.certificate.notAfter.getTime());
     const certificate = await X509CertificateGenerator.create({
       serialNumber: serialNumber(this.deps.random),
-      subject: new Name([...organizations.map((name) => ({ O: [name] })), { CN: [commonName] }]),
+      subject: subjectName({ commonName, organizations }),
       issuer: this.certificate.subjectName,
       notBefore: new Date(nowMs - BACKDATE_MS),
       notAfter: new Date(endMs),

@@ -1,19 +1,19 @@
 /** Signs approved certificate requests of the cluster's own signers (upstream's `csrsigning` controllers). */
 import { errorText } from '../../../base/log.js';
-import { parseRequest, requestPem } from '../../../api/certificates/pkcs10.js';
-import { isOwnSigner, signerProblem } from '../../../api/certificates/signers.js';
+import { parseRequest, requestPem, type ParsedRequest } from '../../../api/certificates/pkcs10.js';
+import { grantedNames, isOwnSigner, signerProblem } from '../../../api/certificates/signers.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { CERTIFICATE_REQUESTS, conditionOf, isIssued, withCondition, type Request } from './requests.js';
 
 export interface CertificateSignerOptions {
   /**
-   * Signs with the cluster's authority, the request's subject and names as they are. Life in milliseconds; the authority
-   * may shorten it. Rejects when the request's own signature is wrong.
+   * Signs the request's key for these names with the cluster's authority. Life in milliseconds; the authority may shorten it.
+   * Rejects when the request's own signature is wrong.
    */
   signCertificate(
     csrPem: string,
-    order: { readonly usages: readonly string[]; readonly lifeMs: number },
+    order: { readonly names: ParsedRequest; readonly usages: readonly string[]; readonly lifeMs: number },
   ): Promise<string>;
   /** Longest life of a certificate in milliseconds; a year unless told. */
   readonly maxCertificateMs?: number;
@@ -45,9 +45,11 @@ export function certificateSignerController(deps: SharedDeps, options: Certifica
     const wanted = Math.max(spec.expirationSeconds ?? Infinity, MIN_SECONDS) * 1000;
     const lifeMs = Math.min(wanted, options.maxCertificateMs ?? YEAR_MS);
     try {
-      const problem = signerProblem(spec.signerName, parseRequest(spec.request), usages);
+      const parsed = parseRequest(spec.request);
+      const problem = signerProblem(spec.signerName, parsed, usages);
       if (problem !== undefined) return { problem };
-      return { pem: await options.signCertificate(requestPem(spec.request), { usages, lifeMs }) };
+      const names = grantedNames(spec.signerName, parsed);
+      return { pem: await options.signCertificate(requestPem(spec.request), { names, usages, lifeMs }) };
     } catch (error) {
       // Signing asks nobody: what cannot be signed now never can.
       return { problem: errorText(error) };

@@ -38,6 +38,7 @@ describe('certificate requests', () => {
     assert.deepEqual(parseRequest(base64(OPENSSL_REQUEST)), {
       commonName: 'jane',
       organizations: ['team'],
+      otherAttributes: [],
       dnsNames: ['jane.example.com'],
       emails: ['j@example.com'],
       ips: ['192.0.2.1'],

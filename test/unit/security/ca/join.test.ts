@@ -231,7 +231,11 @@ describe('joining a cluster', () => {
   it("sends nothing to a machine that has only a kubelet's serving certificate", async () => {
     const { csrPem, keyPem } = await newServingRequest('worker');
     const ca = await ClusterCa.load(deps, founder.caCertPem, founder.caKeyPem);
-    const cert = await ca.signRequest(csrPem, { usages: ['digital signature', 'server auth'], lifeMs: 3_600_000 });
+    const cert = await ca.signRequest(csrPem, {
+      names: { commonName: 'system:node:worker', organizations: ['system:nodes'] },
+      usages: ['digital signature', 'server auth'],
+      lifeMs: 3_600_000,
+    });
     const paths: unknown[] = [];
     const kubelet = createServer({ cert, key: keyPem }, (request, response) => {
       paths.push(request.url);
