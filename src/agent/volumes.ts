@@ -28,6 +28,9 @@ import { recordUse, volumesInUse } from '../node/volumes/replicated/volume-users
 import { mountWriters } from '../node/volumes/replicated/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
+import { originOf } from '../node/volumes/trash/origin.js';
+import { PoolTrashDisk } from '../node/volumes/trash/pool-trash-disk.js';
+import { Trash } from '../node/volumes/trash/trash.js';
 import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
 import { lazyHandler } from './lazy-handler.js';
@@ -81,7 +84,12 @@ export function createNodeVolumes(
   const volumes = new Informer<PersistentVolume>(deps, PERSISTENTVOLUMES);
   const contents = new Informer<VolumeSnapshotContent>(deps, VOLUMESNAPSHOTCONTENTS);
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
-  const known = { ...deps, command, pool, claims, volumes, contents, events };
+  const trash = new Trash({
+    ...deps,
+    disk: new PoolTrashDisk(command, pool),
+    originOf: (volume) => originOf(volumes.get('', volume)),
+  });
+  const known = { ...deps, command, pool, trash, claims, volumes, contents, events };
   const paths = new CsiPaths(kubeletDir);
   const sharedWriters = async (name: string) => {
     const csi = volumes.get('', name)?.spec?.csi;

@@ -101,7 +101,7 @@ export class BtrfsPool implements VolumePool {
 
   async use(name: string): Promise<VolumeUse> {
     const path = await this.need(name);
-    const { referenced, limit } = quotaOf(await this.btrfs('qgroup', 'show', '-reF', '--raw', path));
+    const { referenced, limit } = await this.quotaAt(path);
     const { blocks, bavail, bsize, ...rest } = await statfs(path);
     const capacityBytes = limit ?? blocks * bsize;
     const availableBytes = Math.max(0, Math.min(capacityBytes - referenced, bavail * bsize));
@@ -118,7 +118,11 @@ export class BtrfsPool implements VolumePool {
     this.log.warn('btrfs quotas are inconsistent: volume sizes are not enforced until a rescan ends', fields);
   }
 
-  private async limit(path: string, bytes: number): Promise<void> {
+  async quotaAt(path: string): Promise<ReturnType<typeof quotaOf>> {
+    return quotaOf(await this.btrfs('qgroup', 'show', '-reF', '--raw', path));
+  }
+
+  async limit(path: string, bytes: number): Promise<void> {
     await this.btrfs('qgroup', 'limit', String(Math.max(Math.ceil(bytes), MIN_QUOTA_BYTES)), path);
   }
 

@@ -17,6 +17,7 @@ import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import type { Logger } from '../../../base/log.js';
 import { isMountPoint } from '../mounts.js';
+import type { Area, Room, Space } from '../trash/trash-disk.js';
 import { BtrfsPool } from './btrfs-pool.js';
 import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
@@ -112,6 +113,18 @@ export class MachinePool implements VolumePool {
     const pool = await this.open();
     if (pool instanceof BtrfsPool) return { pool, root: this.mount };
     throw new PoolError('ERR_POOL', `this machine has no btrfs: ${this.why}`);
+  }
+
+  /** The directory that holds the volumes of an area. Mounts the btrfs if need be. */
+  async directoryOf(area: Area): Promise<string> {
+    if (area === 'plain') return this.plain;
+    await this.btrfs();
+    return this.subvolumes;
+  }
+
+  async room(area: Area): Promise<Room> {
+    const own = await spaceAt(await this.directoryOf(area));
+    return area === 'btrfs' && (await exists(this.file)) ? { ...own, below: await spaceAt(this.file) } : own;
   }
 
   /** Whether there is a btrfs already. */
@@ -214,6 +227,11 @@ export class MachinePool implements VolumePool {
     const { code } = await this.deps.command.run('modprobe', ['btrfs']).catch(() => ({ code: 1 }));
     return code === 0 ? undefined : 'the kernel has no btrfs';
   }
+}
+
+async function spaceAt(path: string): Promise<Space> {
+  const { bavail, blocks, bsize } = await statfs(path);
+  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
 }
 
 const isBtrfs = async (path: string) => (await statfs(path)).type === BTRFS_MAGIC;

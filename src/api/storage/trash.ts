@@ -1,0 +1,71 @@
+/** What the trash of a node records about the volume data in it. Nodes store these records, and the API and the CLI show them. */
+
+/**
+ * `deleted`: a user deleted the data and a majority recorded that, so it is erased after the retention time.
+ * `set-aside`: skein moved the data out of the way on its own, so it has no retention time.
+ */
+export type TrashCause = 'deleted' | 'set-aside';
+
+/** The claim that the data belonged to, with what is needed to create a claim like it. */
+export interface TrashOrigin {
+  readonly namespace: string;
+  readonly name: string;
+  readonly uid?: string;
+  readonly storageClass?: string;
+  /** A quantity, such as `10Gi`. */
+  readonly capacity?: string;
+  readonly accessModes?: readonly string[];
+}
+
+export interface TrashRecord {
+  /** Unique on its node. */
+  readonly id: string;
+  /** The name of the volume or snapshot. */
+  readonly volume: string;
+  readonly cause: TrashCause;
+  /** One word in the style of an Event's reason, such as `ClaimDeleted` or `StaleWriter`. */
+  readonly reason: string;
+  readonly note?: string;
+  readonly claim?: TrashOrigin;
+  /** By the node's wall clock. It is only shown, and decides nothing. */
+  readonly trashedAt: string;
+  /** How long agents have run since then, by their monotonic clocks. */
+  readonly agedMs: number;
+}
+
+export const isTrashId = (id: string): boolean => /^[a-z0-9][a-z0-9.-]{0,199}$/.test(id);
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+const isOptionalText = (value: unknown) => value === undefined || isText(value);
+
+function isOrigin(value: unknown): value is TrashOrigin {
+  if (typeof value !== 'object' || value === null) return false;
+  const { namespace, name, uid, storageClass, capacity, accessModes = [] } = value as Record<string, unknown>;
+  const hasModes = Array.isArray(accessModes) && accessModes.every(isText);
+  return isText(namespace) && isText(name) && [uid, storageClass, capacity].every(isOptionalText) && hasModes;
+}
+
+export function isTrashRecord(value: unknown): value is TrashRecord {
+  if (typeof value !== 'object' || value === null) return false;
+  const { id, volume, cause, reason, note, claim, trashedAt, agedMs } = value as Record<string, unknown>;
+  return (
+    isText(id) &&
+    isTrashId(id) &&
+    [volume, reason, trashedAt].every(isText) &&
+    (cause === 'deleted' || cause === 'set-aside') &&
+    isOptionalText(note) &&
+    (claim === undefined || isOrigin(claim)) &&
+    Number.isSafeInteger(agedMs)
+  );
+}
+
+/** Undefined for anything that is not a whole record. */
+export function parseTrashRecord(text: string): TrashRecord | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isTrashRecord(value) ? value : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
