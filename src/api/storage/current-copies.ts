@@ -1,0 +1,49 @@
+/** Which machines have the current data of one of skein's volumes, as the API tells it. Pure. */
+import type { DeepReadonly } from '../object.js';
+import type { Lease } from '../types/coordination-v1.js';
+import type { PersistentVolume } from '../types/core-v1.js';
+import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from './claims.js';
+
+/** On the write Lease of a volume that was released: the node that held it. */
+export const LAST_HOLDER = 'volumes.skein.dev/last-holder';
+
+/** The node that has the newest data. */
+export const lastHolderOf = (lease: DeepReadonly<Lease> | undefined): string | undefined =>
+  lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER];
+
+export interface CopyState {
+  /** The node that writes to the volume, or did last. */
+  readonly writer: string;
+  /** False for a volume whose class asks for no copies. */
+  readonly isReplicated: boolean;
+  /** The writer holds the Lease, so even a current copy may lack the last seconds. Otherwise current copies have everything. */
+  readonly isHeld: boolean;
+  /** The other ready nodes at which the last copy arrived. */
+  readonly current: readonly string[];
+  /** The other nodes with a copy: they missed the last one, or are not ready. */
+  readonly outdated: readonly string[];
+}
+
+/**
+ * Undefined for the volumes of other drivers, and for those that are being deleted.
+ * @param lease the Lease `writeLeaseName(volume)` in kube-system, if there is one.
+ */
+export function copyStateOf(
+  volume: DeepReadonly<PersistentVolume>,
+  lease: DeepReadonly<Lease> | undefined,
+  isReady: (node: string) => boolean,
+): CopyState | undefined {
+  if (volume.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp !== undefined) return undefined;
+  const homes = nodesOfVolume(volume);
+  const writer = lastHolderOf(lease) ?? homes[0] ?? '';
+  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+  const others = homes.filter((home) => home !== writer);
+  const current = others.filter((home) => isReady(home) && !behind.includes(home));
+  return {
+    writer,
+    isReplicated: annotationOf(volume, COPIES) !== undefined,
+    isHeld: Boolean(lease?.spec?.holderIdentity),
+    current,
+    outdated: others.filter((home) => !current.includes(home)),
+  };
+}
