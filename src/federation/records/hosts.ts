@@ -6,6 +6,7 @@ import type { Node, Service } from '../../api/types/core-v1.js';
 import type { AnyRoute, Gateway } from '../../api/types/gateway-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { isDnsName } from '../../dns-providers/settings.js';
+import { publishedAddresses } from './published-addresses.js';
 
 /** How Services name their hosts, as for external-dns. */
 const HOSTNAMES = 'external-dns.alpha.kubernetes.io/hostname';
@@ -23,10 +24,10 @@ export interface Exposed {
 export function hostsOf(namespace: string, exposed: Exposed): Map<string, IpAddress[]> {
   const { ingresses, gateways, routes, services, nodes } = exposed;
   const mayUse = hostOwners(ingresses, gateways, routes);
-  const outside = externalAddresses(nodes);
+  const published = publishedAddresses(nodes);
   const hosts = new Map<string, IpAddress[]>();
   const add = (names: readonly (string | undefined)[], given: readonly (string | undefined)[]) => {
-    const addresses = given.flatMap((text) => outside.get(text) ?? text).flatMap((text) => parseAddress(text) ?? []);
+    const addresses = published(given.flatMap((text) => parseAddress(text) ?? []));
     for (const name of names) {
       if (!name || addresses.length === 0 || !isDnsName(name.replace(/^\*\./, '')) || !mayUse(namespace, name))
         continue;
@@ -62,16 +63,4 @@ export function hostsOf(namespace: string, exposed: Exposed): Map<string, IpAddr
     );
   }
   return hosts;
-}
-
-/** For each internal address of a node that has external ones, those. */
-function externalAddresses(nodes: readonly Node[]): Map<string | undefined, string[]> {
-  return new Map(
-    nodes.flatMap(({ status }) => {
-      const ofType = (wanted: string) =>
-        (status?.addresses ?? []).flatMap(({ type, address }) => (type === wanted ? [address] : []));
-      const external = ofType('ExternalIP');
-      return external.length === 0 ? [] : ofType('InternalIP').map((address) => [address, external] as const);
-    }),
-  );
 }
