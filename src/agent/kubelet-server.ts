@@ -8,7 +8,7 @@ import type { Runtime } from '../node/runtime/runtime.js';
 import { buildInfo } from '../admin/cluster-metrics.js';
 import { type NodeDeps } from './kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
-import { kubeletAuthorization } from '../security/authz/kubelet-access.js';
+import { isFromWorker, kubeletAuthorization } from '../security/authz/kubelet-access.js';
 import { serveArchive } from '../admin/upgrades.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
@@ -40,7 +40,10 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
   const { kubelet, runtime } = parts;
   const { config, nodeName } = settings;
   const inventory = cachedInventory(deps.clock);
-  const imageServer = new ImageServer(runtime, deps.log, { allowed: (id, name) => parts.images.allowed(id, name) });
+  const imageServer = new ImageServer(runtime, deps.log, {
+    allowed: (id, name) => parts.images.allowed(id, name),
+    isTrusted: (request) => !isFromWorker(request),
+  });
   const { metrics } = deps;
   const slis = new HealthSlis([], 'healthz');
   return new KubeletServer(

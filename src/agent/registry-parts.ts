@@ -53,7 +53,7 @@ export function registryParts(deps: NodeDeps, settings: RegistrySettings, direct
   const blobs = new SharedBlobs(store, blobPeers(settings, stopping.signal), deps.log);
   const catalog = new Catalog(deps.client);
   const uploads = new Uploads({ ...deps, store });
-  const reader = localReader(catalog, blobs, (namespace, digest) => uploads.sizeOf(namespace, digest));
+  const reader = localReader(catalog, blobs, (owner, digest) => uploads.sizeOf(owner, digest));
   const loopback = new LoopbackRegistry({ ...deps, reader }, config.registryPort);
   const keeper = new BlobKeeper({ ...deps, self: nodeName, store, blobs });
   const missing = deps.metrics.gauge(

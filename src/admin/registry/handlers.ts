@@ -73,19 +73,19 @@ export class DistributionApi implements RegistryHandlers {
   /** As an upload does, for a blob from elsewhere than a request. */
   async addBlob(namespace: string, { digest, size }: Descriptor, content: Readable): Promise<void> {
     const { uploads, catalog } = this.deps;
-    await catalog.uidOf(namespace);
-    const checkQuota = await this.quotaOf(namespace);
-    const id = await uploads.begin(namespace);
+    const owner = await catalog.uidOf(namespace);
+    const checkQuota = await this.quotaOf(namespace, owner);
+    const id = await uploads.begin(owner);
     try {
-      await uploads.use(namespace, id, async (blob) => {
+      await uploads.use(owner, id, async (blob) => {
         await blob.append(content, (written) => {
           if (written > size) throw new RegistryError('SIZE_INVALID', `${digest} is larger than ${size} bytes`);
           checkQuota();
         });
-        await uploads.end(namespace, id, digest);
+        await uploads.end(owner, id, digest);
       });
     } finally {
-      await uploads.end(namespace, id);
+      await uploads.end(owner, id);
     }
   }
 
@@ -182,14 +182,15 @@ export class DistributionApi implements RegistryHandlers {
       method === 'POST' || method === 'PUT' ? (call.url.searchParams.get('digest') ?? undefined) : undefined;
     if ((method === 'PUT' || digest !== undefined) && !isDigest(digest))
       throw new RegistryError('DIGEST_INVALID', 'the parameter digest must be a sha256 digest');
-    if (method === 'POST') await catalog.uidOf(namespace);
-    const id = method === 'POST' ? await uploads.begin(namespace) : reference;
-    const size = await uploads.use(namespace, id, async (blob) => {
+    const owner = await catalog.uidOf(namespace);
+    const id = method === 'POST' ? await uploads.begin(owner) : reference;
+    const size = await uploads.use(owner, id, async (blob) => {
       const start = Number(/^(?:bytes[ =])?(\d+)-/.exec(call.request.headers['content-range'] ?? '')?.[1] ?? blob.size);
       if (start !== blob.size)
         throw new RegistryError('BLOB_UPLOAD_INVALID', `the next chunk begins at byte ${blob.size}`);
-      if (method === 'PATCH' || digest !== undefined) await blob.append(call.upload, await this.quotaOf(namespace));
-      if (method === 'DELETE' || digest !== undefined) await uploads.end(namespace, id, digest);
+      if (method === 'PATCH' || digest !== undefined)
+        await blob.append(call.upload, await this.quotaOf(namespace, owner));
+      if (method === 'DELETE' || digest !== undefined) await uploads.end(owner, id, digest);
       return blob.size;
     });
     const blobs = `${REGISTRY_ROOT}${path}/blobs/`;
@@ -203,10 +204,10 @@ export class DistributionApi implements RegistryHandlers {
   }
 
   /** The result throws once the namespace's images and unfinished pushes exceed its limit. */
-  private async quotaOf(namespace: string): Promise<() => void> {
+  private async quotaOf(namespace: string, owner: string): Promise<() => void> {
     const stored = sum(blobsOf(await this.deps.catalog.records(namespace)).values());
     return () => {
-      if (stored + this.deps.uploads.pendingBytes(namespace) <= this.maxNamespaceBytes) return;
+      if (stored + this.deps.uploads.pendingBytes(owner) <= this.maxNamespaceBytes) return;
       throw new RegistryError(
         'DENIED',
         `the images of ${namespace} would exceed registryGigabytes: delete some, or raise the setting`,

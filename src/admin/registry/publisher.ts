@@ -32,12 +32,16 @@ export interface Push {
 const referencesIn = (records: readonly ImageRecord[]) =>
   records.reduce((sum, one) => sum + (one.kind === 'manifest' ? one.blobs.length + one.manifests.length : 0), 0);
 
-function checkReferences(manifest: ManifestRecord, present: readonly ImageRecord[], uploads: Uploads): void {
-  const { namespace, path } = manifest.repository;
+function checkReferences(
+  manifest: ManifestRecord,
+  present: readonly ImageRecord[],
+  uploaded: (digest: string) => number | undefined,
+): void {
+  const { path } = manifest.repository;
   const known = blobsOf(present);
   const siblings = blobsOf(present.filter((one) => one.repository.path === path).map((one) => ({ ...one, blobs: [] })));
   const unknown =
-    manifest.blobs.find(({ digest, size }) => (uploads.sizeOf(namespace, digest) ?? known.get(digest)) !== size) ??
+    manifest.blobs.find(({ digest, size }) => (uploaded(digest) ?? known.get(digest)) !== size) ??
     manifest.manifests.find(({ digest, size }) => siblings.get(digest) !== size);
   if (unknown)
     throw new RegistryError(
@@ -61,7 +65,7 @@ export async function publish(
     size: bytes.length,
     ...parseManifest(bytes, contentType),
   };
-  await catalog.uidOf(repository.namespace);
+  const owner = await catalog.uidOf(repository.namespace);
   const present = await catalog.records(repository.namespace);
   if (present.length >= MAX_RECORDS_PER_NAMESPACE)
     throw new RegistryError('DENIED', `the namespace has ${MAX_RECORDS_PER_NAMESPACE} manifests and tags: delete some`);
@@ -70,7 +74,7 @@ export async function publish(
       'DENIED',
       `the namespace's manifests would list more than ${MAX_REFERENCES_PER_NAMESPACE} layers: delete some`,
     );
-  checkReferences(manifest, present, uploads);
+  checkReferences(manifest, present, (blob) => uploads.sizeOf(owner, blob));
   await store.put(digest, { size: bytes.length, content: Readable.from([bytes]) });
   let isRedundant = true;
   for (const blob of [...manifest.blobs, manifest]) {
@@ -79,10 +83,10 @@ export async function publish(
     if ((await blobs.nearestHolder(blob.digest)) === undefined)
       throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `no machine that is up has ${blob.digest}: push again`);
   }
-  await catalog.put(manifest);
-  if (reference !== digest) await catalog.put({ kind: 'tag', repository, tag: reference, digest });
+  await catalog.put(manifest, owner);
+  if (reference !== digest) await catalog.put({ kind: 'tag', repository, tag: reference, digest }, owner);
   uploads.forget(
-    repository.namespace,
+    owner,
     manifest.blobs.map((blob) => blob.digest),
   );
   return { digest, isRedundant };

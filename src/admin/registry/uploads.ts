@@ -1,4 +1,7 @@
-/** Blob uploads at this peer, and the finished ones that no manifest names yet. They are not shared: a push must go to one peer. */
+/**
+ * Blob uploads at this peer, and the finished ones that no manifest names yet. They are not shared: a push must go to one peer.
+ * Their `owner` is the uid of a namespace, so that a later namespace of the same name cannot read them.
+ */
 import { RegistryError } from '../../api/registry/errors.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { uuid, type Random } from '../../base/random.js';
@@ -27,20 +30,20 @@ export class Uploads {
 
   constructor(private readonly deps: { readonly clock: Clock; readonly random: Random; readonly store: BlobStore }) {}
 
-  async begin(namespace: string): Promise<string> {
+  async begin(owner: string): Promise<string> {
     const blob = await this.deps.store.begin();
-    const own = this.namespaces.get(namespace) ?? { open: new Map(), finished: new Map() };
+    const own = this.namespaces.get(owner) ?? { open: new Map(), finished: new Map() };
     if (own.open.size >= MAX_UPLOADS_PER_NAMESPACE || own.finished.size >= MAX_FINISHED_PER_NAMESPACE)
-      throw new RegistryError('TOOMANYREQUESTS', `the namespace ${namespace} has too many unfinished pushes`);
+      throw new RegistryError('TOOMANYREQUESTS', 'the namespace has too many unfinished pushes');
     const id = uuid(this.deps.random);
-    this.namespaces.set(namespace, own);
-    own.open.set(id, { blob, isBusy: false, cancel: this.expireLater(namespace, id) });
+    this.namespaces.set(owner, own);
+    own.open.set(id, { blob, isBusy: false, cancel: this.expireLater(owner, id) });
     return id;
   }
 
   /** Runs `work` on an upload that nothing else is using. */
-  async use<T>(namespace: string, id: string, work: (blob: PartialBlob) => Promise<T>): Promise<T> {
-    const upload = this.namespaces.get(namespace)?.open.get(id);
+  async use<T>(owner: string, id: string, work: (blob: PartialBlob) => Promise<T>): Promise<T> {
+    const upload = this.namespaces.get(owner)?.open.get(id);
     if (!upload)
       throw new RegistryError(
         'BLOB_UPLOAD_UNKNOWN',
@@ -53,46 +56,46 @@ export class Uploads {
       return await work(upload.blob);
     } finally {
       upload.isBusy = false;
-      if (this.namespaces.get(namespace)?.open.has(id)) upload.cancel = this.expireLater(namespace, id);
+      if (this.namespaces.get(owner)?.open.has(id)) upload.cancel = this.expireLater(owner, id);
     }
   }
 
   /** With a digest, the blob is stored and the namespace may refer to it for a while. */
-  async end(namespace: string, id: string, digest?: string): Promise<void> {
-    const own = this.namespaces.get(namespace);
+  async end(owner: string, id: string, digest?: string): Promise<void> {
+    const own = this.namespaces.get(owner);
     const upload = own?.open.get(id);
     if (!own || !upload) return;
     try {
       if (digest === undefined) return await upload.blob.discard();
       await upload.blob.commit(digest);
       own.finished.get(digest)?.cancel();
-      const cancel = this.deps.clock.timer(FINISHED_MS, () => this.forget(namespace, [digest]));
+      const cancel = this.deps.clock.timer(FINISHED_MS, () => this.forget(owner, [digest]));
       own.finished.set(digest, { size: upload.blob.size, cancel });
     } finally {
       own.open.delete(id);
-      this.forget(namespace, []);
+      this.forget(owner, []);
     }
   }
 
-  sizeOf(namespace: string, digest: string): number | undefined {
-    return this.namespaces.get(namespace)?.finished.get(digest)?.size;
+  sizeOf(owner: string, digest: string): number | undefined {
+    return this.namespaces.get(owner)?.finished.get(digest)?.size;
   }
 
   /** What the namespace has on this disk besides its images, in bytes. */
-  pendingBytes(namespace: string): number {
-    const own = this.namespaces.get(namespace);
+  pendingBytes(owner: string): number {
+    const own = this.namespaces.get(owner);
     const all = own ? [...[...own.open.values()].map(({ blob }) => blob), ...own.finished.values()] : [];
     return all.reduce((sum, { size }) => sum + size, 0);
   }
 
   /** Once a manifest names them. */
-  forget(namespace: string, digests: readonly string[]): void {
-    const own = this.namespaces.get(namespace);
+  forget(owner: string, digests: readonly string[]): void {
+    const own = this.namespaces.get(owner);
     for (const digest of digests) {
       own?.finished.get(digest)?.cancel();
       own?.finished.delete(digest);
     }
-    if (own && own.open.size + own.finished.size === 0) this.namespaces.delete(namespace);
+    if (own && own.open.size + own.finished.size === 0) this.namespaces.delete(owner);
   }
 
   stop(): void {
@@ -101,8 +104,8 @@ export class Uploads {
     this.namespaces.clear();
   }
 
-  private expireLater(namespace: string, id: string): Cancel {
+  private expireLater(owner: string, id: string): Cancel {
     // A file that cannot be deleted now goes at the next start.
-    return this.deps.clock.timer(IDLE_MS, () => void this.end(namespace, id).catch(() => undefined));
+    return this.deps.clock.timer(IDLE_MS, () => void this.end(owner, id).catch(() => undefined));
   }
 }

@@ -43,3 +43,7 @@ export function parseImageName(
 /** The same for a pod's image; undefined for other registries. */
 export const parseClusterImage = (image: string): ReturnType<typeof parseImageName> =>
   image.startsWith(`${CLUSTER_REGISTRY}/`) ? parseImageName(image.slice(CLUSTER_REGISTRY.length + 1)) : undefined;
+
+/** Naming an image in a pod is no right to it: a pod may use only the images of its own namespace and the shared ones. */
+export const mayUseImagesOf = (podNamespace: string | undefined, imageNamespace: string): boolean =>
+  imageNamespace === podNamespace || imageNamespace === SHARED_NAMESPACE;

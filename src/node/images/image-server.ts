@@ -11,16 +11,22 @@ import { errorText, type Logger } from '../../base/log.js';
 import { BLOB_PATH, STATUS_PATH, type ImageStatus } from './peer-images.js';
 import type { Allowed } from './pull-records.js';
 import { parseReference } from './reference.js';
-import type { Runtime } from '../runtime/runtime.js';
+import type { Image, Runtime } from '../runtime/runtime.js';
 
 export interface ImageServerOptions {
   /** Archives sent at the same time; 4 unless told. Each costs the engine a process worth of compression and disk. */
   readonly maxStreams?: number;
   /** Whose credentials let a pod use an image; the peer goes by the same. Everyone unless told. */
   readonly allowed?: (id: string, reference: string) => Promise<Allowed>;
+  /**
+   * Whether the caller can be relied on to apply `allowed`. Other callers get neither a private image nor the fingerprints of its
+   * credentials, and pull it from its registry. By default every caller is.
+   */
+  readonly isTrusted?: (request: IncomingMessage) => boolean;
 }
 
 type ImageSource = Pick<Runtime, 'imageStatus' | 'saveImage'>;
+type Offered = Image & { readonly allowed: Allowed };
 
 export class ImageServer {
   private streams = 0;
@@ -49,8 +55,8 @@ export class ImageServer {
       if (request.method !== 'GET') refuse(response, 405, 'only GET');
       else if (!parseReference(reference).ok) refuse(response, 400, 'ref is not an image reference');
       else if (url.pathname === STATUS_PATH) {
-        await this.sendStatus(reference, url.searchParams.get('platform') ?? undefined, response);
-      } else await this.sendArchive(reference, response);
+        this.sendStatus(await this.find(reference, request), url.searchParams.get('platform') ?? undefined, response);
+      } else await this.sendArchive(reference, request, response);
     } catch (error) {
       this.log.warn('failed to send an image to a peer', { reference, error: errorText(error) });
       if (response.headersSent) response.destroy();
@@ -58,23 +64,26 @@ export class ImageServer {
     }
   }
 
-  private async sendStatus(reference: string, platform: string | undefined, response: ServerResponse): Promise<void> {
-    const found = await this.runtime.imageStatus(reference);
+  /** Undefined if the image is not here, or if this caller may not have it. */
+  private async find(reference: string, request: IncomingMessage): Promise<Offered | undefined> {
+    const image = await this.runtime.imageStatus(reference);
+    if (!image) return undefined;
+    const allowed = await this.options.allowed?.(image.id, reference);
+    return allowed !== undefined && this.options.isTrusted?.(request) === false ? undefined : { ...image, allowed };
+  }
+
+  private sendStatus(found: Offered | undefined, platform: string | undefined, response: ServerResponse): void {
     const image = found?.cannotBeSaved ? undefined : found;
     const fits = !platform || !image?.platform || image.platform === platform;
     if (!image || !fits) {
       refuse(response, 404, image ? `the image is for ${image.platform}` : 'no such image');
       return;
     }
-    const status: ImageStatus = {
-      id: image.id,
-      sizeBytes: image.sizeBytes,
-      allowed: await this.options.allowed?.(image.id, reference),
-    };
+    const status: ImageStatus = { id: image.id, sizeBytes: image.sizeBytes, allowed: image.allowed };
     response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(status));
   }
 
-  private async sendArchive(reference: string, response: ServerResponse): Promise<void> {
+  private async sendArchive(reference: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (this.streams >= this.maxStreams) {
       response.setHeader('retry-after', '1');
       refuse(response, 503, 'too many images are being sent');
@@ -82,7 +91,7 @@ export class ImageServer {
     }
     this.streams++;
     try {
-      if (!(await this.runtime.imageStatus(reference))) {
+      if (!(await this.find(reference, request))) {
         refuse(response, 404, 'no such image');
         return;
       }

@@ -89,3 +89,8 @@ export function certificateUser(request: IncomingMessage): UserInfo | undefined 
   const subject = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;
   return subject?.commonName ? { name: subject.commonName, groups: subject.organizations } : undefined;
 }
+
+export function isFromWorker(request: IncomingMessage): boolean {
+  const user = certificateUser(request);
+  return user !== undefined && workerOf(user) !== undefined;
+}

@@ -117,6 +117,13 @@ describe('a worker', () => {
     );
   });
 
+  it("gets no right to another namespace's images from a pod that names one", async () => {
+    const containers = ['other', 'kube-public'].map((name) => ({ name, image: `skein.internal/${name}/web:1` }));
+    await cluster.runPod('a', 'w1', { containers });
+    assert.ok(!may(cluster.w1, 'get', 'images.registry.skein.dev other/'));
+    assert.ok(may(cluster.w1, 'get', 'images.registry.skein.dev kube-public/'));
+  });
+
   it('has only these rights to what is not its own', async () => {
     await cluster.runPod('any', 'w2', {}, 'other');
     const verbs = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete', 'deletecollection'];

@@ -55,9 +55,20 @@ export class Catalog {
     throw new RegistryError('NAME_UNKNOWN', `there is no namespace ${name}: an image's name begins with its namespace`);
   }
 
-  /** Replacing a record also restarts the time for which it counts as unused. */
-  async put(record: ImageRecord): Promise<void> {
-    const map = toConfigMap(record, await this.uidOf(record.repository.namespace));
+  /** The uid of the namespace, also while it is being deleted. */
+  async findUid(name: string): Promise<string | undefined> {
+    return (await this.namespace(name))?.metadata.uid;
+  }
+
+  /**
+   * Replacing a record also restarts the time for which it counts as unused.
+   * @param owner the uid that the namespace had when the push began.
+   */
+  async put(record: ImageRecord, owner: string): Promise<void> {
+    const { namespace } = record.repository;
+    if ((await this.uidOf(namespace)) !== owner)
+      throw new RegistryError('NAME_UNKNOWN', `the namespace ${namespace} was deleted during the push`);
+    const map = toConfigMap(record, owner);
     try {
       await this.client.create(CONFIGMAPS, map);
     } catch (error) {

@@ -1,6 +1,6 @@
 /** Turns a pod's name for an image of the cluster's registry into what the runtime pulls. */
 import { RegistryError } from '../../../api/registry/errors.js';
-import { CLUSTER_REGISTRY, parseClusterImage, SHARED_NAMESPACE } from '../../../api/registry/names.js';
+import { CLUSTER_REGISTRY, mayUseImagesOf, parseClusterImage, SHARED_NAMESPACE } from '../../../api/registry/names.js';
 import type { LocatedImage } from '../cluster-images.js';
 import type { LoopbackRegistry } from './loopback.js';
 import type { RegistryReader } from './reader.js';
@@ -14,7 +14,7 @@ export async function locateImage(
   const { repository, reference = '' } = parseClusterImage(image) ?? {};
   if (!repository)
     throw new RegistryError('NAME_INVALID', `an image of this registry is named ${CLUSTER_REGISTRY}/NAMESPACE/NAME`);
-  if (repository.namespace !== podNamespace && repository.namespace !== SHARED_NAMESPACE)
+  if (!mayUseImagesOf(podNamespace, repository.namespace))
     throw new RegistryError('DENIED', `a pod may use only the images of its own namespace and of ${SHARED_NAMESPACE}`);
   const name = `${repository.path}@${(await reader.manifest(repository, reference)).digest}`;
   return {

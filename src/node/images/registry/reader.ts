@@ -31,7 +31,7 @@ export const headersOf = ({ mediaType, size, digest }: Content): OutgoingHttpHea
 export function localReader(
   catalog: Catalog,
   blobs: SharedBlobs,
-  uploaded: (namespace: string, digest: string) => number | undefined,
+  uploaded: (namespaceUid: string, digest: string) => number | undefined,
 ): RegistryReader {
   const contentOf = (descriptor: Descriptor, mediaType: string): Content => ({
     digest: descriptor.digest,
@@ -45,7 +45,10 @@ export function localReader(
       return contentOf(record, record.mediaType);
     },
     async blob({ namespace }, digest) {
-      const size = uploaded(namespace, digest) ?? blobsOf(await catalog.records(namespace)).get(digest);
+      const owner = await catalog.findUid(namespace);
+      const size =
+        (owner === undefined ? undefined : uploaded(owner, digest)) ??
+        blobsOf(await catalog.records(namespace)).get(digest);
       // One that no live machine has counts as unknown, so that pushing the image again restores it.
       if (size === undefined || (await blobs.nearestHolder(digest)) === undefined)
         throw new RegistryError('BLOB_UNKNOWN', `no machine that is up has ${digest} for the namespace ${namespace}`);

@@ -4,7 +4,7 @@
  * machine. WorkerRestriction limits what it may change in them.
  */
 import type { KubeObject } from '../../../api/object.js';
-import { IMAGES, parseClusterImage } from '../../../api/registry/names.js';
+import { IMAGES, mayUseImagesOf, parseClusterImage } from '../../../api/registry/names.js';
 import { COPIES } from '../../../api/storage/claims.js';
 import type { VolumeSnapshotContent } from '../../../api/storage/snapshots.js';
 import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
@@ -103,9 +103,14 @@ export class WorkerAuthorizer implements Authorizer {
       case `${IMAGES.resource}.${IMAGES.group}`:
         return allowIf(
           verb === 'get' &&
-            this.hasImage(node, (image) => parseClusterImage(image)?.repository.namespace === namespace),
+            this.hasImage(
+              node,
+              (image, from) =>
+                parseClusterImage(image)?.repository.namespace === namespace && mayUseImagesOf(from, namespace),
+            ),
         );
       case `images.${TRANSFER_GROUP}`:
+        // The image server gives a worker only images that every pod may use.
         return allowIf(verb === 'get' && this.hasImage(node, (image) => shortImage(image) === shortImage(name)));
       case `volumes.${TRANSFER_GROUP}`: {
         const { held, sources } = scope();
@@ -141,7 +146,9 @@ export class WorkerAuthorizer implements Authorizer {
     return homesOfSnapshot(content).includes(node) || held.has(content.spec.source.volumeHandle ?? '');
   }
 
-  private hasImage(node: string, matches: (image: string) => boolean): boolean {
-    return [...this.sources.pods.podsOn(node)].some((pod) => imagesOf(pod as Pod).some(matches));
+  private hasImage(node: string, matches: (image: string, podNamespace: string | undefined) => boolean): boolean {
+    return [...this.sources.pods.podsOn(node)].some((pod) =>
+      imagesOf(pod as Pod).some((image) => matches(image, pod.metadata.namespace)),
+    );
   }
 }

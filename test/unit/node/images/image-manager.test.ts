@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ImageManager, type ImageRequest } from '../../../../src/node/images/image-manager.js';
-import { ImageServer } from '../../../../src/node/images/image-server.js';
+import { ImageServer, type ImageServerOptions } from '../../../../src/node/images/image-server.js';
 import { HttpPeerImages, type PeerImages } from '../../../../src/node/images/peer-images.js';
 import { MAX_WAIT_MS } from '../../../../src/node/images/pull-slots.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
@@ -151,10 +151,11 @@ describe('images of peers', () => {
     image = 'docker.io/library/web:1',
     platform = 'linux/amd64',
     cannotBeSaved = false,
+    options: ImageServerOptions = {},
   ): Promise<void> {
     const peer = setup();
     Object.assign(peer.runtime.addImage(image), { platform, cannotBeSaved });
-    const server = new ImageServer(peer.runtime, silentLogger);
+    const server = new ImageServer(peer.runtime, silentLogger, options);
     const http = createServer((request, response) => {
       if (!server.handle(request, response)) response.writeHead(404).end();
     });
@@ -184,6 +185,27 @@ describe('images of peers', () => {
       },
       `docker.io/library/web@sha256:${'a'.repeat(64)}`,
     ));
+
+  for (const [caller, isTrusted, allowed, isGiven] of [
+    ['a peer', true, ['fingerprint'], true],
+    ['a worker', false, ['fingerprint'], false],
+    ['a worker', false, [], false],
+    ['a worker', false, undefined, true],
+  ] as const) {
+    const reference = 'docker.io/library/web:1';
+    it(`${isGiven ? 'gives' : 'does not give'} ${caller} an image that is for ${JSON.stringify(allowed) ?? 'everyone'}`, () =>
+      withPeer(
+        async (peers) => {
+          assert.equal((await peers.find(reference)) !== undefined, isGiven);
+          const archive = peers.open({ reference, id: '', sizeBytes: 0, peers: ['node-1'] });
+          await (isGiven ? archive : assert.rejects(archive, /status 404/));
+        },
+        reference,
+        'linux/amd64',
+        false,
+        { allowed: () => Promise.resolve(allowed), isTrusted: () => isTrusted },
+      ));
+  }
 
   it('leaves images for other machines where they are', () =>
     withPeer(

@@ -143,7 +143,7 @@ describe("the cluster's registry", () => {
       catalog: new Catalog(client),
       uploads: new Uploads({ clock, random, store: peer().store }),
     };
-    const reader = localReader(deps.catalog, deps.blobs, (namespace, digest) => deps.uploads.sizeOf(namespace, digest));
+    const reader = localReader(deps.catalog, deps.blobs, (owner, digest) => deps.uploads.sizeOf(owner, digest));
     const repository = (namespace: string) => ({ namespace, path: `${namespace}/web` });
     const push = (namespace: string, manifest: object = { schemaVersion: 2, config: LAYER, layers: [] }) =>
       publish(deps, {
@@ -152,13 +152,14 @@ describe("the cluster's registry", () => {
         bytes: Buffer.from(JSON.stringify(manifest)),
         contentType: OCI_MANIFEST,
       });
-    const id = await deps.uploads.begin('one');
+    const [one, two] = [await deps.catalog.uidOf('one'), await deps.catalog.uidOf('two')];
+    const id = await deps.uploads.begin(one);
     await assert.rejects(
-      deps.uploads.use('two', id, () => Promise.resolve()),
+      deps.uploads.use(two, id, () => Promise.resolve()),
       { code: 'BLOB_UPLOAD_UNKNOWN' },
     );
-    await deps.uploads.use('one', id, (blob) => blob.append(streamOf('layer'), () => undefined));
-    await deps.uploads.end('one', id, LAYER.digest);
+    await deps.uploads.use(one, id, (blob) => blob.append(streamOf('layer'), () => undefined));
+    await deps.uploads.end(one, id, LAYER.digest);
     const { digest } = await push('one');
     assert.equal(await text(await (await reader.blob(repository('one'), LAYER.digest)).open()), 'layer');
 
@@ -187,9 +188,10 @@ describe("the cluster's registry", () => {
       const [catalog, uploads] = [new Catalog(client), new Uploads({ clock, random, store: peer().store })];
       const deps = { ...peer(), catalog, uploads, reader: localReader(catalog, peer().blobs, () => undefined) };
       const push = (reference: string) => publish(deps, { repository, reference, bytes, contentType: OCI_MANIFEST });
-      const id = await uploads.begin('one');
-      await uploads.use('one', id, (blob) => blob.append(streamOf('layer'), () => undefined));
-      await uploads.end('one', id, LAYER.digest);
+      const one = await catalog.uidOf('one');
+      const id = await uploads.begin(one);
+      await uploads.use(one, id, (blob) => blob.append(streamOf('layer'), () => undefined));
+      await uploads.end(one, id, LAYER.digest);
       await push('1');
       return { ...deps, client, push };
     }
@@ -205,6 +207,26 @@ describe("the cluster's registry", () => {
       await assert.rejects(reader.blob(repository, LAYER.digest), { code: 'BLOB_UNKNOWN' });
     });
 
+    it('hides an unfinished push from a later namespace of the same name', async () => {
+      const before = await pushed();
+      const { uploads } = before;
+      const content = { digest: LAYER.digest, size: LAYER.size };
+      await new DistributionApi(before, 2 ** 30).addBlob('one', content, streamOf('layer'));
+      const readerOf = (catalog: Catalog) =>
+        localReader(catalog, peer().blobs, (owner, digest) => uploads.sizeOf(owner, digest));
+      await before.catalog.remove(repository, (await before.catalog.resolve(repository, '1')).digest);
+      assert.equal((await readerOf(before.catalog).blob(repository, LAYER.digest)).size, LAYER.size);
+
+      const later = new MemoryClient({ clock, random });
+      await later.create(NAMESPACES, { metadata: { name: 'one' } });
+      const catalog = new Catalog(later);
+      await assert.rejects(readerOf(catalog).blob(repository, LAYER.digest), { code: 'BLOB_UNKNOWN' });
+      const push = { repository, reference: '1', bytes, contentType: OCI_MANIFEST };
+      await assert.rejects(publish({ ...before, catalog }, push), { code: 'MANIFEST_BLOB_UNKNOWN' });
+      const tag = { kind: 'tag', repository, tag: '1', digest: LAYER.digest } as const;
+      await assert.rejects(catalog.put(tag, await before.catalog.uidOf('one')), /deleted during the push/);
+    });
+
     it('refuses a manifest with a layer that no machine has any more', async () => {
       const { push, catalog } = await pushed();
       for (const name of NAMES) await peer(name).store.remove(LAYER.digest);
@@ -216,7 +238,10 @@ describe("the cluster's registry", () => {
       const { push, catalog } = await pushed();
       const record = { kind: 'manifest', repository, mediaType: OCI_MANIFEST, manifests: [] } as const;
       for (let at = 0; at < 200; at++)
-        await catalog.put({ ...record, ...describeText(String(at)), blobs: Array<Descriptor>(250).fill(LAYER) });
+        await catalog.put(
+          { ...record, ...describeText(String(at)), blobs: Array<Descriptor>(250).fill(LAYER) },
+          await catalog.uidOf('one'),
+        );
       await assert.rejects(push('2'), /more than 50000 layers/);
     });
 
