@@ -1,5 +1,6 @@
 /** Each check of the histories can fail: clusters that break one promise are found out. */
 import assert from 'node:assert/strict';
+import { seededRandom } from '../../src/base/random.js';
 import type { Replica } from '../../src/store/replication/replica.js';
 import { runHistory, type Breakage } from './history.js';
 import { unexplained, type Step } from './linearizability.js';
@@ -42,10 +43,10 @@ describe('the checks of the histories', function () {
 
   it('find reads that do not ask how far the sequencer is', () =>
     // Some peers are always a little behind.
-    assertFoundOut({ whole: true, staleReads: true, link: { jitterMs: 80 } }, /not linearizable/));
+    assertFoundOut({ whole: true, staleReads: true, link: { jitterMs: 80 } }, /not linearizable: no order/));
 
   it('find a disk that says too early that a write is durable', () =>
-    assertFoundOut({ whole: true, disk: { lies: true } }, /^lost: |not linearizable/));
+    assertFoundOut({ whole: true, disk: { lies: true } }, /^lost: |not linearizable: no order/));
 
   it('find deletions that are forgotten', () => {
     const policy: Breakage['policy'] = (_group, resource, usual) =>
@@ -54,7 +55,7 @@ describe('the checks of the histories', function () {
   });
 
   it('find writes in a part without a majority to what needs one', () =>
-    assertFoundOut({ whole: false, holdsMajorityOnly: false }, /^voted-0 is not linearizable/));
+    assertFoundOut({ whole: false, holdsMajorityOnly: false }, /^voted-0 is not linearizable: no order/));
 
   it('find a peer that shows another state', () => {
     const disguise: Breakage['disguise'] = (replica, peer) =>
@@ -111,7 +112,10 @@ describe('linearizability', () => {
     apply: (state) => (state === from ? to : undefined),
     text: `${from}->${to}`,
   });
-  const read = (startMs: number, endMs: number, seen: string): Step => ({ ...write(startMs, endMs, seen, seen) });
+  const read = (startMs: number, endMs: number, seen: string): Step => ({
+    ...write(startMs, endMs, seen, seen),
+    isRead: true,
+  });
 
   it('finds the order of concurrent operations', () => {
     const steps = [write(0, 10, 'a', 'b'), write(1, 9, '', 'a'), read(2, 8, ''), read(9, 12, 'b')];
@@ -135,5 +139,47 @@ describe('linearizability', () => {
     assert.equal(unexplained([lost, read(5, 6, ''), read(7, 8, 'a')], ''), undefined);
     assert.equal(unexplained([lost, read(5, 6, '')], ''), undefined);
     assert.notEqual(unexplained([lost, read(5, 6, 'a'), read(7, 8, '')], ''), undefined);
+  });
+
+  it('fails a history that it cannot decide within its budget', () => {
+    const steps = [write(0, 1, '', 'a'), write(2, 3, 'a', 'b'), read(4, 5, 'b')];
+    assert.equal(unexplained(steps, '', 3), undefined);
+    assert.match(unexplained(steps, '', 2) ?? '', /^undecided/);
+  });
+
+  it('finds a stale read behind many concurrent reads and unknown writes', () => {
+    const reads = Array.from({ length: 40 }, () => read(0, 10, ''));
+    const lost = Array.from({ length: 20 }, () => [write(0, Infinity, '', 'x'), write(0, Infinity, 'x', '')]).flat();
+    const steps = [...reads, ...lost, write(11, 12, '', 'a'), read(13, 14, '')];
+    assert.match(unexplained(steps, '') ?? '', /^no order explains it/);
+  });
+
+  it('agrees with a search through all orders', () => {
+    const hasOrder = (left: readonly Step[], state: string): boolean =>
+      left.every(({ endMs }) => endMs === Infinity) ||
+      left.some((step) => {
+        const next = left.some(({ endMs }) => endMs < step.startMs) ? undefined : step.apply(state);
+        return (
+          next !== undefined &&
+          hasOrder(
+            left.filter((other) => other !== step),
+            next,
+          )
+        );
+      });
+    const random = seededRandom(1);
+    const value = () => ['', 'a', 'b'][random.int(3)] ?? '';
+    const verdicts = Array.from({ length: 3_000 }, () => {
+      const steps = Array.from({ length: 2 + random.int(6) }, () => {
+        const startMs = random.int(10);
+        const endMs = startMs + random.int(8);
+        if (random.int(3) === 0) return read(startMs, endMs, value());
+        return write(startMs, random.int(2) === 0 ? Infinity : endMs, value(), value());
+      });
+      const expected = hasOrder(steps, '');
+      assert.equal(unexplained(steps, '') === undefined, expected, JSON.stringify(steps));
+      return expected;
+    });
+    assert.ok(verdicts.filter(Boolean).length > 300 && verdicts.filter((verdict) => !verdict).length > 300);
   });
 });

@@ -307,23 +307,27 @@ function stepOf(one: Operation): Step | undefined {
   const { n, kind, startMs, endMs, code, base, seen, uid } = one;
   const after = base === '' ? String(n) : `${base},${n}`;
   const step = (apply: Step['apply']): Step => ({ startMs, endMs, apply, text: `${kind} ${n}: ${code}` });
+  const read = (fits: (state: string) => boolean): Step => ({
+    ...step((state) => (fits(state) ? state : undefined)),
+    isRead: true,
+  });
   // Says nothing of the state, and does nothing to it.
   if (code === 503) return undefined;
   switch (kind) {
     case 'read':
-      return code === 200 ? step((state) => (state === seen ? state : undefined)) : undefined;
+      return code === 200 ? read((state) => state === seen) : undefined;
     case 'append':
-      if (code === 409) return step((state) => (state === base ? undefined : state));
+      if (code === 409) return read((state) => state !== base);
       return step((state) => (state === base ? after : undefined));
     case 'vote':
       // A conflict is one with a state that a part without a majority may have had for long.
       return code === 200 || code === 0 ? step((state) => (state === base ? after : undefined)) : undefined;
     case 'create':
     case 'contest':
-      if (code === 409) return step((state) => (state === '' ? undefined : state));
+      if (code === 409) return read((state) => state !== '');
       return step((state) => (state === '' ? uid || `made by ${n}` : undefined));
     case 'delete':
-      if (code === 404) return step((state) => (state === '' ? state : undefined));
+      if (code === 404) return read((state) => state === '');
       // One of which nothing was heard is known only by what was done to it.
       if (code !== 200) return step((state) => (state === '' ? undefined : ''));
       return step((state) => (state === uid || state.startsWith('made by ') ? '' : undefined));

@@ -1,7 +1,12 @@
 /**
- * Whether what clients saw of one object can be told as if everything had happened one after the other, each operation at some
- * instant between its start and its answer (Herlihy and Wing, 1990). The search is Wing and Gong's with Lowe's memory of
- * what was tried ("Testing for linearizability", 2017), as Knossos and Porcupine have it.
+ * Checks that the operations on one object are linearizable: each took effect at one instant between its start and its answer
+ * (Herlihy and Wing, 1990). The search is Wing and Gong's with Lowe's memoization ("Testing for linearizability", 2017), as in
+ * Knossos and Porcupine. A search that exhausts its budget has proved nothing, so it fails the history.
+ *
+ * Two reductions keep the search small, and neither loses an order:
+ * - A read that fits the current state is placed at once. It changes nothing, so no later place is better.
+ * - An operation with an unknown outcome may always be left out. A configuration is therefore skipped when the same one has
+ *   already failed with only a subset of its unknown operations spent.
  */
 export interface Step {
   readonly startMs: number;
@@ -9,48 +14,64 @@ export interface Step {
   readonly endMs: number;
   /** What the object is after it, or undefined when it could not have ended as it did on that state. */
   readonly apply: (state: string) => string | undefined;
+  /** True if `apply` changes no state. */
+  readonly isRead?: boolean;
   /** For people. */
   readonly text: string;
 }
 
-/** Configurations looked at before a search is given up, which counts as linearizable: what is not shown is not claimed. */
+/** The number of configurations after which a search fails as undecided. */
 const MAX_CONFIGURATIONS = 200_000;
 
-/**
- * Undefined when there is an order. Otherwise the longest beginning of one that was found, and what no order could place after
- * it.
- */
-export function unexplained(steps: readonly Step[], initial: string): string | undefined {
-  const sorted = steps.toSorted((a, b) => a.startMs - b.startMs);
-  const answered = sorted.filter(({ endMs }) => endMs !== Infinity).length;
-  const tried = new Set<string>();
-  let best: readonly Step[] = [];
-  let budget = MAX_CONFIGURATIONS;
+interface Numbered extends Step {
+  readonly bit: bigint;
+}
 
-  const search = (done: bigint, state: string, order: readonly Step[], left: number): boolean => {
-    if (left === 0 || --budget < 0) return true;
+class BudgetExhausted extends Error {}
+
+/**
+ * Undefined when there is an order. Otherwise the longest prefix of one that was found and the steps that cannot follow it, or a
+ * message that the budget ran out.
+ */
+export function unexplained(steps: readonly Step[], initial: string, budget = MAX_CONFIGURATIONS): string | undefined {
+  const sorted = steps.toSorted((a, b) => a.startMs - b.startMs).map((step, i) => ({ ...step, bit: 1n << BigInt(i) }));
+  const answered = sorted.filter(({ endMs }) => endMs !== Infinity);
+  const unknown = sorted.filter(({ endMs }) => endMs === Infinity);
+  /** By answered steps placed and state: the sets of unknown steps with which that configuration was reached. */
+  const tried = new Map<string, bigint[]>();
+  let best: readonly Numbered[] = [];
+  let configurations = 0;
+
+  const search = (done: bigint, spent: bigint, state: string, order: readonly Numbered[]): boolean => {
+    const left = answered.filter(({ bit }) => !(done & bit));
+    if (left.length === 0) return true;
     const name = `${done} ${state}`;
-    if (tried.has(name)) return false;
-    tried.add(name);
+    const earlier = tried.get(name) ?? [];
+    if (earlier.some((other) => (other & spent) === other)) return false;
+    tried.set(name, [...earlier, spent]);
+    if (++configurations > budget) throw new BudgetExhausted();
     if (order.length > best.length) best = order;
-    // Whoever was answered first among those left must come before all that started later.
-    let firstEndMs = Infinity;
-    for (const [i, step] of sorted.entries()) {
-      if (step.startMs > firstEndMs) break;
-      if (!((done >> BigInt(i)) & 1n)) firstEndMs = Math.min(firstEndMs, step.endMs);
-    }
-    for (const [i, step] of sorted.entries()) {
-      if (step.startMs > firstEndMs) return false;
-      if ((done >> BigInt(i)) & 1n) continue;
+    // The step that was answered first must precede all that started later.
+    const firstEndMs = Math.min(...left.map(({ endMs }) => endMs));
+    const enabled = left.filter(({ startMs }) => startMs <= firstEndMs);
+    const read = enabled.find((step) => step.isRead && step.apply(state) !== undefined);
+    if (read) return search(done | read.bit, spent, state, [...order, read]);
+    const optional = unknown.filter(({ bit, startMs }) => !(spent & bit) && startMs <= firstEndMs);
+    return [...enabled, ...optional].some((step) => {
       const next = step.apply(state);
-      if (next === undefined) continue;
-      if (search(done | (1n << BigInt(i)), next, [...order, step], left - (step.endMs === Infinity ? 0 : 1)))
-        return true;
-    }
-    return false;
+      if (next === undefined) return false;
+      return step.endMs === Infinity
+        ? search(done, spent | step.bit, next, [...order, step])
+        : search(done | step.bit, spent, next, [...order, step]);
+    });
   };
 
-  if (search(0n, initial, [], answered)) return undefined;
+  try {
+    if (search(0n, 0n, initial, [])) return undefined;
+  } catch (error) {
+    if (!(error instanceof BudgetExhausted)) throw error;
+    return `undecided: the search of ${steps.length} operations exhausted its budget of ${budget} configurations`;
+  }
   const show = ({ startMs, endMs, text }: Step) => `${text} [${startMs.toFixed(1)}, ${endMs.toFixed(1)}]`;
   const rest = sorted.filter((step) => !best.includes(step));
   return `no order explains it: after ${best.map(({ text }) => text).join('; ')} comes none of ${rest.map(show).join('; ')}`;
