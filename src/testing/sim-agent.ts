@@ -15,6 +15,7 @@ import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types
 import type { Service } from '../base/lifecycle.js';
 import { noMetrics } from '../base/metrics.js';
 import type { Client } from '../client/client.js';
+import { PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
 import { Informer } from '../client/informer.js';
 import { createApiPipeline } from '../control/apiserver/pipeline.js';
 import { registerMetricsKinds } from '../control/apiserver/resourcemetrics/kinds.js';
@@ -26,6 +27,8 @@ import type { MeshView } from '../agent/mesh.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { ClaimVolumes } from '../node/volumes/claims/claim-volumes.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
+import { originOf } from '../node/volumes/trash/origin.js';
+import { Trash } from '../node/volumes/trash/trash.js';
 import { Membership } from '../p2p/membership.js';
 import type { PeerId } from '../p2p/transport.js';
 import { SimCluster, type ProcessParts, type SimClusterOptions, type SimPeer, type SimProcess } from './sim-cluster.js';
@@ -40,6 +43,7 @@ const KUBELET_PORT = 10_250;
 export interface SimAgent extends SimProcess {
   /** The API of this peer, as components of its process have it. */
   readonly client: Client;
+  readonly trash: Trash;
 }
 
 export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 'replica'> {
@@ -124,6 +128,12 @@ function createAgent(
   const pool = onClock(machine.volumes, clock);
   const claims = new Informer<PersistentVolumeClaim>(node, PERSISTENTVOLUMECLAIMS);
   const volumes = new Informer<PersistentVolume>(node, PERSISTENTVOLUMES);
+  const trash = new Trash({
+    log,
+    disk: onClock(machine.trash, clock),
+    clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.monotonicMs() + machine.skippedMs },
+    originOf: (volume) => originOf(volumes.get('', volume)),
+  });
   const provisioner = localProvisioner(
     {
       ...node,
@@ -177,6 +187,7 @@ function createAgent(
   );
   const added = extension?.services ?? [];
   const services = [
+    new PeerAllowlistEnforcer(base, parts.gate, mesh, replica, parts.onRemoved),
     pipeline.followers,
     ...control,
     ...added,
@@ -187,7 +198,7 @@ function createAgent(
     kubelet,
     registration,
   ];
-  return { membership, replica, services, client: api.client };
+  return { membership, replica, services, client: api.client, trash };
 }
 
 export class WholeCluster {
@@ -212,16 +223,31 @@ export class WholeCluster {
   }
 
   /** The client of a peer that runs. */
-  clientOf({ id, isUp }: SimPeer): Client {
+  clientOf(peer: SimPeer): Client {
+    return this.agentOf(peer).client;
+  }
+
+  agentOf({ id, isUp }: SimPeer): SimAgent {
     const agent = this.agents.get(id);
     if (!agent || !isUp) throw new Error(`${id} is down`);
-    return agent.client;
+    return agent;
   }
 
   machineOf(id: string): SimMachine {
     const machine = this.machines.get(id);
     if (!machine) throw new Error(`there is no machine ${id}`);
     return machine;
+  }
+
+  /**
+   * Lets days pass at no cost: all wall clocks jump, and the trash of the running agents ages. Timers and all other monotonic
+   * clocks stay as they are, so no lease or deadline expires.
+   */
+  skip(ms: number): void {
+    for (const peer of this.sim.peers) {
+      peer.jump(ms);
+      this.machineOf(peer.id).skippedMs += ms;
+    }
   }
 
   /** The plug: the agent, what it did not sync, and all containers are gone. */

@@ -107,6 +107,12 @@ export class SimDisk {
     return this.view();
   }
 
+  /** Replaces the medium with earlier {@link contents}, as restoring a snapshot does. No process may be running. */
+  restore(contents: ReadonlyMap<string, Uint8Array>): void {
+    this.durable = new Map(contents);
+    this.cached = [];
+  }
+
   /** Writes begun so far: one of them may be under way. */
   get writes(): number {
     return this.begun;

@@ -3,9 +3,10 @@ import type { Clock } from '../base/clock.js';
 import { seededRandom, uuid, type Random } from '../base/random.js';
 import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';
 import { shellProgram } from '../node/runtime/fake/shell-program.js';
-import type { PodIdentity, PodNetwork } from '../node/runtime/runtime.js';
-import { SimPool } from './sim-pool.js';
+import type { ContainerConfig, PodIdentity, PodNetwork } from '../node/runtime/runtime.js';
+import { SimPool, VOLUMES_PATH } from './sim-pool.js';
 import type { FileTable } from './sim-runtime.js';
+import { SimTrashDisk } from './sim-trash-disk.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 
 /** Milliseconds that an engine takes, about as Docker does. */
@@ -27,11 +28,16 @@ export class SimMachine {
   readonly runtime: FakeRuntime;
   readonly files: FileTable = new Map();
   readonly volumes = new SimPool(DISK_BYTES);
+  readonly trash = new SimTrashDisk(this.volumes);
   readonly address: string;
   /** False: the plug is pulled. Its kernel answers otherwise, whatever its agent does. */
   powered = true;
+  /** Time that passed without being simulated, in milliseconds. */
+  skippedMs = 0;
   private readonly random: Random;
   private bootId: string;
+  /** By the uid of a pod: the volumes of the pool that its containers mount for writing. */
+  private readonly mounted = new Map<string, readonly string[]>();
 
   /** @param number tells machines apart, from 0 to 200; their pods' addresses too. */
   constructor(clock: Clock, number: number, seed: number) {
@@ -39,9 +45,17 @@ export class SimMachine {
     this.address = `192.168.0.${number + 10}`;
     this.bootId = uuid(this.random);
     const network = podNetwork(number);
+    const programs = (config: ContainerConfig) => {
+      const paths = config.mounts.flatMap(({ hostPath, readOnly }) => (readOnly ? [] : [hostPath]));
+      const names = paths
+        .filter((path) => path.startsWith(VOLUMES_PATH))
+        .map((path) => path.slice(VOLUMES_PATH.length));
+      if (names.length > 0) this.mounted.set(config.pod.uid, names);
+      return shellProgram(config);
+    };
     this.runtime = new FakeRuntime(
       { clock, random: this.random, network },
-      { programs: shellProgram, latencyMs: LATENCY, images: ['app:1', 'app:2'] },
+      { programs, latencyMs: LATENCY, images: ['app:1', 'app:2'] },
     );
   }
 
@@ -65,6 +79,12 @@ export class SimMachine {
     const { containers } = await this.runtime.list();
     const pods = new Map(containers.filter(({ state }) => state === 'running').map(({ pod }) => [pod.uid, pod]));
     return [...pods.values()];
+  }
+
+  /** Every running pod appends a record to each of its volumes. */
+  async letPodsWrite(): Promise<void> {
+    for (const { uid, name } of await this.running())
+      for (const volume of this.mounted.get(uid) ?? []) this.volumes.append(volume, name);
   }
 
   /** The power was gone: nothing runs any more. */
