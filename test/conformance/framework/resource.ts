@@ -86,6 +86,10 @@ export class Resource {
     return this.api.call('DELETE', this.path(), { query: { labelSelector }, ...body });
   }
 
+  deleteByFields(fieldSelector: string): Promise<Json> {
+    return this.api.call('DELETE', this.path(), { query: { fieldSelector } });
+  }
+
   async exists(name: string): Promise<boolean> {
     const { status } = await this.api.send('GET', this.path(name));
     if (status !== 200 && status !== 404) throw new Error(`GET ${this.path(name)}: ${status}`);

@@ -33,6 +33,16 @@ async function fieldSelectors(t: Context): Promise<void> {
     const { type, object: seen } = await watching.next();
     assert.deepEqual([type, seen.metadata.name, seen.port], expected);
   }
+
+  // The objects are stored in one version, and each selector names fields that only its own version has.
+  await v2.deleteByFields('host!=localhost');
+  assert.deepEqual(await named(v1, ''), ['second', 'third']);
+  await v2.deleteByFields('host=localhost,port=7070');
+  assert.deepEqual(await named(v2, ''), ['third']);
+  await v1.deleteByFields('hostPort!=localhost:8080');
+  assert.deepEqual(await named(v2, ''), ['third']);
+  await v1.deleteByFields('hostPort=localhost:8080');
+  assert.deepEqual(await named(v2, ''), []);
 }
 
 export const rows: Rows = { 'crd-field-selectors': fieldSelectors };

@@ -18,6 +18,7 @@ import { refusalText, type AuthorizationAttributes, type Authorizer } from '../.
 import type { ObjectStore, WriteReply } from '../../../store/object-store.js';
 import { addAuditAnnotations } from '../audit/annotations.js';
 import { storeFailure, type ObjectReads } from '../reads/object-reads.js';
+import { deleteAll } from './collection-deletion.js';
 import { parseSelection } from '../reads/selection.js';
 import { unknownPath } from '../unknown-path.js';
 import { creatableOnUpdate } from '../writes/kind-rules.js';
@@ -285,7 +286,10 @@ export class ResourceHandler {
       ...this.creationRefusal(call, patch),
     };
     const before = this.deps.store.revision;
-    const reply = verb === 'deletecollection' ? await this.deletePieces(submitted) : await this.submit(submitted);
+    const reply =
+      verb === 'deletecollection'
+        ? await deleteAll({ reads: this.deps.reads, submit: (one) => this.submit(one) }, info, submitted)
+        : await this.submit(submitted);
     // These replace the header that is set already.
     const warnings = [...new Set([deprecationOf(info) ?? [], reply.warnings].flat())];
     if (reply.annotations) addAuditAnnotations(response, reply.annotations);
@@ -323,25 +327,6 @@ export class ResourceHandler {
     }
     if (!info.verbs.includes(verb)) throw methodNotAllowed();
     if (verb === 'create' ? name !== '' : verb !== 'deletecollection' && name === '') throw methodNotAllowed();
-  }
-
-  /** A large collection goes in several writes, as upstream deletes it one by one: what failed half way has begun. */
-  private async deletePieces(submitted: WriteRequest): Promise<WriteReply> {
-    const items: KubeObject[] = [];
-    const warnings = new Set<string>();
-    let collectionAfter: string | undefined;
-    for (let piece = 0; ; piece++) {
-      const request = piece === 0 ? submitted : { ...submitted, id: `${submitted.id}+${piece}` };
-      const reply = await this.submit(collectionAfter === undefined ? request : { ...request, collectionAfter });
-      if (reply.code >= 400) return reply;
-      const list = reply.body as { metadata: { continue?: string }; items: KubeObject[] };
-      if (piece === 0 && list.metadata.continue === undefined) return reply;
-      items.push(...list.items);
-      for (const warning of reply.warnings) warnings.add(warning);
-      collectionAfter = list.metadata.continue;
-      if (collectionAfter !== undefined) continue;
-      return { ...reply, body: { ...list, items }, warnings: [...warnings] };
-    }
   }
 
   /** Deletions are carried out on the stored version; it is shown in the one that was asked for. */
