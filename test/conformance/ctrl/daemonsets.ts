@@ -176,6 +176,8 @@ async function controllerRevision(t: Context): Promise<void> {
     .in(undefined)
     .items('app=daemon')
     .then((all) => all.filter(({ metadata }) => metadata.namespace === revisions.namespace));
+  // Clients find the current revision by comparing its bytes with the template as they encode it, which has no creation time.
+  assert.deepEqual(initial.data.spec.template.metadata, (await sets.get('daemon')).spec.template.metadata);
   const { name, labels, ownerReferences } = initial.metadata;
   const patched = await revisions.patch(name, { metadata: { labels: { [name]: 'patched' } } });
   assert.equal(patched.metadata.labels[name], 'patched');

@@ -2,6 +2,7 @@
  * The data of a ControllerRevision: the template as a patch, byte for byte as Kubernetes' own controllers write it, since tools compare
  * those bytes with what they make of the owner. Go writes maps with sorted keys, and some fields though they are empty.
  */
+import { NEWEST_MINOR } from '../../../api/features/gates.js';
 import type {
   Container,
   EphemeralContainer,
@@ -40,7 +41,11 @@ type Downward = NonNullable<Volume['downwardAPI']>;
 const downward = <T extends Pick<Downward, 'items'>>(given: T): T =>
   given.items ? { ...given, items: given.items.map(withDivisor) } : given;
 
-function volume(given: Volume): Volume {
+/** From Kubernetes 1.34 on, Go leaves out an unset creation time instead of writing `null`. */
+const OMITS_CREATION_TIME = 34;
+const unsetTime = (minor: number) => (minor < OMITS_CREATION_TIME ? { creationTimestamp: null } : {});
+
+function volume(given: Volume, minor: number): Volume {
   const { downwardAPI, projected, ephemeral } = given;
   const made = { ...given };
   if (downwardAPI) made.downwardAPI = downward(downwardAPI);
@@ -52,7 +57,7 @@ function volume(given: Volume): Volume {
   }
   const claim = ephemeral?.volumeClaimTemplate;
   if (claim) {
-    const metadata = { creationTimestamp: null, ...claim.metadata } as NonNullable<typeof claim.metadata>;
+    const metadata = { ...unsetTime(minor), ...claim.metadata } as NonNullable<typeof claim.metadata>;
     made.ephemeral = {
       ...ephemeral,
       volumeClaimTemplate: { ...claim, metadata, spec: { resources: {}, ...claim.spec } },
@@ -62,18 +67,19 @@ function volume(given: Volume): Volume {
 }
 
 /** A template with all that Go writes. */
-function asGoWrites({ metadata, spec }: PodTemplateSpec): Fields {
+function asGoWrites({ metadata, spec }: PodTemplateSpec, minor: number): Fields {
   return {
-    metadata: { creationTimestamp: null, ...metadata },
+    metadata: { ...unsetTime(minor), ...metadata },
     spec: {
       ...spec,
       ...(spec?.containers ? { containers: spec.containers.map(container) } : {}),
       ...(spec?.initContainers ? { initContainers: spec.initContainers.map(container) } : {}),
       ...(spec?.ephemeralContainers ? { ephemeralContainers: spec.ephemeralContainers.map(container) } : {}),
-      ...(spec?.volumes ? { volumes: spec.volumes.map(volume) } : {}),
+      ...(spec?.volumes ? { volumes: spec.volumes.map((one) => volume(one, minor)) } : {}),
     },
   };
 }
 
-export const dataOf = (template: PodTemplateSpec = {}): RevisionData =>
-  sorted({ spec: { template: { ...asGoWrites(template), $patch: 'replace' } } }) as RevisionData;
+/** @param minor the Kubernetes release that the cluster serves. */
+export const dataOf = (template: PodTemplateSpec = {}, minor = NEWEST_MINOR): RevisionData =>
+  sorted({ spec: { template: { ...asGoWrites(template, minor), $patch: 'replace' } } }) as RevisionData;

@@ -47,7 +47,7 @@ export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
 const isOf = (revision: ControllerRevision, template: PodTemplateSpec | undefined) =>
   sameTemplate(templateOf(revision), template) ||
   // An invalid template may not read back as it was. It would count as a hash collision, and get a new revision, for ever.
-  sameJson(revision.data, dataOf(template));
+  sameJson(normal(revision.data), normal(dataOf(template)));
 
 /** Oldest first; ties by age and name, so that the order is the same on every peer. */
 export function byNumber(a: ControllerRevision, b: ControllerRevision): number {
@@ -141,7 +141,9 @@ export class RevisionHistory {
             ...(annotations ? { annotations: { ...annotations } } : {}),
             ownerReferences: [controllerRef(this.kind.resource, owner)],
           },
-          data: dataOf(template) as unknown as NonNullable<ControllerRevision['data']>,
+          data: dataOf(template, this.deps.client.features?.minor) as unknown as NonNullable<
+            ControllerRevision['data']
+          >,
           revision: number,
         });
         this.written.wrote(keyOf(owner), update);

@@ -4,6 +4,7 @@ import type { KubeObject } from '../../../../../src/api/object.js';
 import { CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS, STATEFULSETS } from '../../../../../src/api/resource.js';
 import type { ControllerRevision } from '../../../../../src/api/types/apps-v1.js';
 import type { Pod, PodTemplateSpec } from '../../../../../src/api/types/core-v1.js';
+import { normal } from '../../../../../src/control/controllers/template-meaning.js';
 import { dataOf } from '../../../../../src/control/controllers/controllerrevision/data.js';
 import { daemonSetController } from '../../../../../src/control/controllers/daemonset/controller.js';
 import { statefulSetController } from '../../../../../src/control/controllers/statefulset/controller.js';
@@ -34,16 +35,30 @@ const rich: PodTemplateSpec = {
   },
 };
 
+const EARLIER_FORMS = [
+  [
+    'they have the template as it was and the directive last',
+    { spec: { template: { ...template(), $patch: 'replace' } } },
+  ],
+  ['they have a null creation time', dataOf(template(), 32)],
+] as const;
+
 describe('revisions of templates', () => {
   it('hold the bytes that Go writes', () => {
     assert.equal(
-      JSON.stringify(dataOf(rich)),
+      JSON.stringify(dataOf(rich, 32)),
       '{"spec":{"template":{"$patch":"replace","metadata":{"creationTimestamp":null,"labels":{"app":"web"}},"spec":{' +
         '"containers":[{"env":[{"name":"CPU","valueFrom":{"resourceFieldRef":{"divisor":"0","resource":"limits.cpu"}}},' +
         '{"name":"A","value":"b"}],"image":"app:1","name":"app","resources":{}}],"volumes":[{"ephemeral":{' +
         '"volumeClaimTemplate":{"metadata":{"creationTimestamp":null},"spec":{"accessModes":["ReadWriteOnce"],"resources":{}}}},' +
         '"name":"work"},{"name":"all","projected":{"defaultMode":420,"sources":null}}]}}}}',
     );
+  });
+
+  it('leave out the creation time from Kubernetes 1.34 on, and keep their hash', () => {
+    const before = JSON.stringify(dataOf(rich, 33));
+    assert.equal(JSON.stringify(dataOf(rich, 34)), before.replaceAll(/"creationTimestamp":null,?/g, ''));
+    assert.deepEqual(normal(dataOf(rich)), normal(dataOf(rich, 32)));
   });
 
   for (const { kind, resource, start } of KINDS) {
@@ -54,46 +69,45 @@ describe('revisions of templates', () => {
       });
       afterEach(() => h.stop());
 
-      it('roll nothing out when an upgrade writes them in another form or fills in more defaults', async () => {
-        await h.client.create(NODES, {
-          metadata: { name: 'node-1' },
-          status: { conditions: [{ type: 'Ready', status: 'True' }] },
-        } as KubeObject);
-        const owner = {
-          apiVersion: 'apps/v1',
-          kind,
-          metadata: { namespace: 'ns', name: 'web' },
-          spec: { selector: { matchLabels: { app: 'web' } }, template: template() },
-        };
-        await h.client.create(resource, owner);
-        await h.run(start(h));
-        await h.clock.advance(50);
-        const [pod] = h.client.all<Pod>(PODS);
-        assert.ok(pod);
-        await runPod(h, pod, true);
-        await h.clock.advance(50);
-        const [revision] = h.client.all<ControllerRevision>(CONTROLLERREVISIONS);
-        assert.ok(revision);
-        await h.stop();
+      for (const [form, data] of EARLIER_FORMS)
+        it(`roll nothing out after an upgrade that fills in more defaults, if ${form}`, async () => {
+          await h.client.create(NODES, {
+            metadata: { name: 'node-1' },
+            status: { conditions: [{ type: 'Ready', status: 'True' }] },
+          } as KubeObject);
+          const owner = {
+            apiVersion: 'apps/v1',
+            kind,
+            metadata: { namespace: 'ns', name: 'web' },
+            spec: { selector: { matchLabels: { app: 'web' } }, template: template() },
+          };
+          await h.client.create(resource, owner);
+          await h.run(start(h));
+          await h.clock.advance(50);
+          const [pod] = h.client.all<Pod>(PODS);
+          assert.ok(pod);
+          await runPod(h, pod, true);
+          await h.clock.advance(50);
+          const [revision] = h.client.all<ControllerRevision>(CONTROLLERREVISIONS);
+          assert.ok(revision);
+          await h.stop();
 
-        // As releases up to 0.1 wrote it: the template as it was, the directive last.
-        const data = { spec: { template: { ...template(), $patch: 'replace' } } };
-        await h.client.update(CONTROLLERREVISIONS, { ...revision, data } as unknown as ControllerRevision);
-        const defaulted = applyDefaults({ group: 'apps', version: 'v1', kind }, structuredClone(owner) as KubeObject);
-        const { spec } = defaulted as unknown as { spec: { template: PodTemplateSpec } };
-        assert.notDeepEqual(spec.template, template());
-        await h.client.patch(resource, 'ns', 'web', 'merge', { spec: { template: spec.template } });
+          await h.client.update(CONTROLLERREVISIONS, { ...revision, data } as unknown as ControllerRevision);
+          const defaulted = applyDefaults({ group: 'apps', version: 'v1', kind }, structuredClone(owner) as KubeObject);
+          const { spec } = defaulted as unknown as { spec: { template: PodTemplateSpec } };
+          assert.notDeepEqual(spec.template, template());
+          await h.client.patch(resource, 'ns', 'web', 'merge', { spec: { template: spec.template } });
 
-        const next = harness(2, h.client, h.clock);
-        await next.run(start(next));
-        await next.clock.advance(60_000);
-        assert.deepEqual(
-          next.client.all<Pod>(PODS).map(({ metadata }) => [metadata.uid, metadata.deletionTimestamp]),
-          [[pod.metadata.uid, undefined]],
-        );
-        assert.equal(next.client.all(CONTROLLERREVISIONS).length, 1);
-        await next.stop();
-      });
+          const next = harness(2, h.client, h.clock);
+          await next.run(start(next));
+          await next.clock.advance(60_000);
+          assert.deepEqual(
+            next.client.all<Pod>(PODS).map(({ metadata }) => [metadata.uid, metadata.deletionTimestamp]),
+            [[pod.metadata.uid, undefined]],
+          );
+          assert.equal(next.client.all(CONTROLLERREVISIONS).length, 1);
+          await next.stop();
+        });
     });
   }
 });
