@@ -43,19 +43,34 @@ export interface RawRequest {
 /** The newest version of the API that this code was written for. */
 const NEWEST_API_MINOR = 48;
 const MAX_IDLE_CONNECTIONS = 8;
+/** The engine closes a connection after 300 idle seconds, and a request that is sent at that moment fails as if the engine were down. */
+const MAX_IDLE_MS = 60_000;
 
 /**
  * docker-modem formats the options of every request for its debug log, to any depth and even when that log is off. With an ordinary agent
  * that includes every open socket, which doubles the agent's CPU time while pods start.
  */
-class OpaqueAgent extends Agent {
+class EngineAgent extends Agent {
+  private readonly idleSinceMs = new WeakMap<object, number>();
+
+  constructor(private readonly clock: Clock) {
+    super({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
+    this.on('free', (socket: object) => this.idleSinceMs.set(socket, clock.monotonicMs()));
+  }
+
+  closeStaleConnections(): void {
+    const oldestMs = this.clock.monotonicMs() - MAX_IDLE_MS;
+    for (const socket of Object.values(this.freeSockets).flat())
+      if (socket && (this.idleSinceMs.get(socket) ?? Infinity) < oldestMs) socket.destroy();
+  }
+
   [inspect.custom](): string {
     return 'Agent';
   }
 }
 
 export class DockerEngine {
-  private readonly settings: Docker.DockerOptions & { readonly agent: Agent };
+  private readonly settings: Docker.DockerOptions & { readonly agent: EngineAgent };
   /** Negotiated again after the engine was unreachable: another one may answer then. */
   private session: Promise<{ readonly docker: Docker; readonly minor: number }> | undefined;
 
@@ -63,7 +78,7 @@ export class DockerEngine {
     private readonly clock: Clock,
     private readonly options: EngineOptions,
   ) {
-    const agent = new OpaqueAgent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
+    const agent = new EngineAgent(clock);
     this.settings = { host: undefined, ...connection(options.host), protocol: 'http', agent };
   }
 
@@ -134,6 +149,7 @@ export class DockerEngine {
       stop();
     });
     let isStream = false;
+    this.settings.agent.closeStaleConnections();
     try {
       const answer = await new Promise<T>((resolve, reject) => {
         // Some of dockerode's methods take no signal: their late answer is dropped.

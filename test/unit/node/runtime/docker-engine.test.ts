@@ -5,7 +5,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
-import { systemClock } from '../../../../src/base/clock.js';
+import { systemClock, type Clock } from '../../../../src/base/clock.js';
 import { DockerEngine, statusOf } from '../../../../src/node/runtime/docker/engine.js';
 import { EngineContainers } from '../../../../src/node/runtime/docker/containers.js';
 import { readFeatures } from '../../../../src/node/runtime/docker/features.js';
@@ -14,9 +14,14 @@ import { InspectionCache } from '../../../../src/node/runtime/docker/inspection-
 import { Inventory } from '../../../../src/node/runtime/docker/inventory.js';
 import { readStats } from '../../../../src/node/runtime/docker/stats.js';
 import { RuntimeError } from '../../../../src/node/runtime/runtime.js';
+import { ManualClock } from '../../../../src/testing/manual-clock.js';
 
 describe('calls of the docker engine', () => {
-  async function withEngine(answer: RequestListener, use: (engine: DockerEngine) => Promise<void>): Promise<number> {
+  async function withEngine(
+    answer: RequestListener,
+    use: (engine: DockerEngine) => Promise<void>,
+    clock: Clock = systemClock,
+  ): Promise<number> {
     const directory = await mkdtemp(join(tmpdir(), 'skein-engine-'));
     let connections = 0;
     const server = createServer((request, response) => {
@@ -27,7 +32,7 @@ describe('calls of the docker engine', () => {
     server.listen(path);
     await once(server, 'listening');
     try {
-      await use(new DockerEngine(systemClock, { host: `unix://${path}`, callTimeoutMs: 200 }));
+      await use(new DockerEngine(clock, { host: `unix://${path}`, callTimeoutMs: 200 }));
     } finally {
       server.close();
       server.closeAllConnections();
@@ -44,6 +49,21 @@ describe('calls of the docker engine', () => {
         assert.doesNotMatch(inspect(modem, { showHidden: true, depth: null }), /freeSockets/);
       },
     );
+  });
+
+  it('do not use a connection that the engine is about to close for being idle', async () => {
+    const clock = new ManualClock();
+    const connections = await withEngine(
+      (_, response) => response.end('[]'),
+      async (engine) => {
+        for (const idleMs of [0, 50_000, 50_000, 299_000]) {
+          await clock.advance(idleMs);
+          assert.deepEqual(await engine.call((docker) => docker.listContainers()), []);
+        }
+      },
+      clock,
+    );
+    assert.equal(connections, 2);
   });
 
   it('share one connection, and carry queries and bodies', async () => {
