@@ -85,7 +85,7 @@ export function writeReport(file: string, results: Results, cluster: string, com
   const lines = [
     '# Conformance',
     '',
-    `How much of the Kubernetes conformance list skein passes. The list is that of Kubernetes 1.37; skein serves the API of 1.${NEWEST_MINOR}, and`,
+    `The results of our own tests for Kubernetes' conformance list. The list is that of Kubernetes 1.37; skein serves the API of 1.${NEWEST_MINOR}, and`,
     `the line \`in 1.${NEWEST_MINOR}\` counts only the rows of that release's suite. The [tests](../test/conformance) were written for this project`,
     'from the description of each row. They are not the upstream suite, and passing them is not certified conformance.',
     '',

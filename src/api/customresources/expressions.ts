@@ -1,6 +1,7 @@
 /**
  * `x-kubernetes-validations`: CEL rules of custom resources. Compiled when they are first needed, once for each rule of a
- * definition; all rules about one object share one budget. What did not change is not judged again.
+ * definition; all rules about one object share one budget. A value that did not change is judged only by transition rules, which
+ * use `oldSelf` (KEP-4008, validation ratcheting).
  */
 import { CostBudget } from '../cel/evaluation.js';
 import { compileRule, type RuleCompilation } from '../cel/rules.js';
@@ -35,6 +36,11 @@ export function compiledRule(rule: ValidationRule, schema: Structural, isRoot: b
     compiled.set(rule, known);
   }
   return known;
+}
+
+function usesOldSelf(rule: ValidationRule, schema: Structural, isRoot: boolean): boolean {
+  const { rule: program } = compiledRule(rule, schema, isRoot);
+  return program.ok && program.rule.usesOldSelf;
 }
 
 const BLOCKING: ReadonlySet<FieldError['type']> = new Set<FieldError['type']>([
@@ -75,9 +81,11 @@ class RuleRun {
   private readonly budget = new CostBudget();
   private over = false;
 
-  visit(value: unknown, schema: Structural, path: string, old: unknown, isRoot: boolean): void {
-    if (this.over || !schema.hasRules || value === null || value === undefined || unchanged(value, old)) return;
+  visit(value: unknown, schema: Structural, path: string, old: unknown, isRoot: boolean, isInUnchanged = false): void {
+    if (this.over || !schema.hasRules || value === null || value === undefined) return;
+    const isUnchanged = isInUnchanged || unchanged(value, old);
     for (const rule of schema.raw['x-kubernetes-validations'] ?? []) {
+      if (isUnchanged && !usesOldSelf(rule, schema, isRoot)) continue;
       this.apply(rule, value, schema, path, old, isRoot);
       if (this.over) return;
     }
@@ -85,13 +93,15 @@ class RuleRun {
       const { items } = schema;
       if (items === undefined || !items.hasRules) return;
       const before = oldItems(schema, old);
-      value.forEach((item, index) => this.visit(item, items, `${path}[${index}]`, before(item, index), false));
+      value.forEach((item, index) =>
+        this.visit(item, items, `${path}[${index}]`, before(item, index), false, isUnchanged),
+      );
     } else if (typeof value === 'object') {
       for (const [name, item] of Object.entries(value)) {
         const child = schema.child(name);
         if (child?.hasRules !== true) continue;
         const at = schema.properties.has(name) ? joined(path, name) : `${path}[${name}]`;
-        this.visit(item, child, at, oldField(old, name), false);
+        this.visit(item, child, at, oldField(old, name), false, isUnchanged);
       }
     }
   }

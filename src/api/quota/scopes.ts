@@ -20,7 +20,7 @@ export function scopesOf({ spec }: DeepReadonly<ResourceQuota>): readonly Scope[
   return [...plain, ...(spec.scopeSelector?.matchExpressions ?? [])];
 }
 
-const isTerminating = (spec: DeepReadonly<PodSpec> | undefined) =>
+export const isTerminating = (spec: DeepReadonly<PodSpec> | undefined) =>
   spec?.activeDeadlineSeconds !== undefined && spec.activeDeadlineSeconds >= 0;
 
 function isInClass({ operator, values = [] }: Scope, name: string): boolean {

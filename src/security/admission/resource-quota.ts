@@ -12,6 +12,7 @@ import type { KubeObject } from '../../api/object.js';
 import type { Quantity } from '../../api/quantity.js';
 import { addTo, amountsOf, describeAmounts, increase, sortedNames, toQuantityMap } from '../../api/quota/amounts.js';
 import type { Amounts } from '../../api/quota/amounts.js';
+import { isTerminating } from '../../api/quota/scopes.js';
 import { chargedNames, evaluatorOf, quotaCounts, type QuotaEvaluator } from '../../api/quota/usage.js';
 import type { Pod, ResourceQuota } from '../../api/types/core-v1.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin } from './admission.js';
@@ -59,11 +60,14 @@ export class ResourceQuotaAdmission implements AdmissionPlugin {
   /** What the last validated request is to be charged, until it is committed: the executor runs one write at a time. */
   private pending: { readonly attributes: AdmissionAttributes; readonly charges: readonly Charge[] } | undefined;
 
-  handles({ operation, group, resource, subresource, namespace }: AdmissionAttributes): boolean {
+  handles({ operation, group, resource, subresource, namespace, object, oldObject }: AdmissionAttributes): boolean {
     if (group === '' && resource === 'pods' && subresource === 'resize') return true;
     if (namespace === '' || subresource !== '') return false;
     if (operation === 'CREATE') return true;
-    return operation === 'UPDATE' && group === '' && (resource === 'services' || resource === 'persistentvolumeclaims');
+    if (operation !== 'UPDATE' || group !== '') return false;
+    // A deadline moves a pod into the quotas with the scope `Terminating`.
+    if (resource === 'pods') return isTerminating((object as Pod).spec) !== isTerminating((oldObject as Pod).spec);
+    return resource === 'services' || resource === 'persistentvolumeclaims';
   }
 
   validate(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {

@@ -148,6 +148,27 @@ const scopes =
 
 const SMALL = { cpu: '100m', memory: '50Mi' };
 
+const terminatingScopes = scopes(
+  'Terminating',
+  'NotTerminating',
+  { pods: '5', 'requests.cpu': '1', 'requests.memory': '500Mi', 'limits.cpu': '2', 'limits.memory': '1Gi' },
+  () => pod('terminating', SMALL, SMALL, { activeDeadlineSeconds: 3600 }),
+  () => pod('long-running', SMALL, SMALL),
+);
+
+async function deadlineAddedLater(t: Context): Promise<void> {
+  const terminating = await Quota.create(t, { pods: '1' }, undefined, ['Terminating']);
+  const others = await Quota.create(t, { pods: '2' }, terminating.namespace, ['NotTerminating']);
+  const resource = t.core('pods', terminating.namespace);
+  const deadline = { spec: { activeDeadlineSeconds: 3600 } };
+  for (const name of ['first', 'second']) await resource.create(pod(name, SMALL));
+  await others.used({ pods: '2' });
+  await resource.patch('first', deadline);
+  await refused(resource.patch('second', deadline), exceeded);
+  await terminating.used({ pods: '1' });
+  await others.used({ pods: '1' });
+}
+
 async function status(t: Context): Promise<void> {
   const namespace = await t.namespace('quota');
   t.needsControllers();
@@ -210,13 +231,10 @@ export const rows: Rows = {
     () => pod('best-effort', {}),
     () => pod('burstable', SMALL, SMALL),
   ),
-  'quota-scope-terminating': scopes(
-    'Terminating',
-    'NotTerminating',
-    { pods: '5', 'requests.cpu': '1', 'requests.memory': '500Mi', 'limits.cpu': '2', 'limits.memory': '1Gi' },
-    () => pod('terminating', SMALL, SMALL, { activeDeadlineSeconds: 3600 }),
-    () => pod('long-running', SMALL, SMALL),
-  ),
+  'quota-scope-terminating': async (t) => {
+    await terminatingScopes(t);
+    await deadlineAddedLater(t);
+  },
   'quota-status': status,
   'rc-quota-failure': replicaFailure,
 };

@@ -52,6 +52,7 @@ export class Fairness {
   private readonly rejected: Counter;
   private readonly inQueue: Gauge;
   private readonly executing: Gauge;
+  private readonly nominal: Gauge;
 
   constructor(
     private readonly clock: Clock,
@@ -68,6 +69,11 @@ export class Fairness {
       'priority_level',
     ]);
     this.executing = metrics.gauge('apiserver_flowcontrol_current_executing_seats', 'Seats taken', ['priority_level']);
+    this.nominal = metrics.gauge(
+      'apiserver_flowcontrol_nominal_limit_seats',
+      'Seats of a priority level without borrowing',
+      ['priority_level'],
+    );
     this.reconfigure();
   }
 
@@ -160,10 +166,12 @@ export class Fairness {
       const level = this.levels.get(name) ?? new PriorityLevel(name, this.clock, fits);
       level.configure(config, limits.get(name) ?? level.limits);
       this.levels.set(name, level);
+      this.nominal.set(level.limits.nominal, { priority_level: name });
     }
     const names = new Set(configs.map(nameOf));
     // A level that was removed stays until nobody is in it.
     for (const [name, level] of this.levels) {
+      if (!names.has(name)) this.nominal.remove({ priority_level: name });
       if (!names.has(name) && level.taken === 0 && level.waiting === 0) this.levels.delete(name);
       // There may be more seats now.
       else if (level.waiting > 0) level.dispatch();

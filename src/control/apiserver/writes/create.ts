@@ -53,9 +53,7 @@ function withoutName(error: unknown, name: string, prefix: string): unknown {
 export function storeNew(context: WriteContext, sent: KubeObject, managers?: Managers): KubeObject {
   const { info, request, transaction, deps } = context;
   if (request.creationRefused !== undefined) throw forbidden(info, request.name, request.creationRefused);
-  if (sent.metadata.resourceVersion && sent.metadata.resourceVersion !== '0') {
-    throw badRequest('resourceVersion should not be set on objects to be created');
-  }
+  const hasVersion = Boolean(sent.metadata.resourceVersion) && sent.metadata.resourceVersion !== '0';
   delete sent.metadata.resourceVersion;
   // Before the fields get their owners.
   delete sent.metadata.deletionTimestamp;
@@ -88,6 +86,8 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
     throw isNamed ? error : withoutName(error, name, object.metadata.generateName ?? '');
   }
   context.warnings.push(...warningsFor(info, object));
+  // Upstream leaves this to its storage, so admission and validation speak first.
+  if (hasVersion) throw badRequest('resourceVersion should not be set on objects to be created');
   const key = keyOf(info, request.namespace, name);
   if (transaction.get(key)) throw alreadyExists(info, name);
   if (request.dryRun) return asIfStored(info, object);

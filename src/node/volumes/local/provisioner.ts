@@ -225,7 +225,11 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       if (capacityOf(volume).compare(wanted) < 0) {
         await client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', name, 'merge', { spec: { capacity: { storage } } });
       }
-      const status = { ...claim.status, capacity: { ...claim.status?.capacity, storage } };
+      const status = {
+        ...claim.status,
+        capacity: { ...claim.status?.capacity, storage },
+        allocatedResources: { ...claim.status?.allocatedResources, storage },
+      };
       await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
     } catch (error) {
       if (error instanceof PoolError) {

@@ -258,6 +258,17 @@ describe('values of custom resources', () => {
     assert.deepEqual(run({ min: 3, max: 2 }, { min: 3, max: 2 }), [], 'unchanged: not judged again');
   });
 
+  it('runs transition rules on a value that did not change, and no other rules below it', () => {
+    const count = { type: 'integer', 'x-kubernetes-validations': [{ rule: 'self > oldSelf' }, { rule: 'self > 10' }] };
+    const list = { type: 'array', items: { type: 'integer', 'x-kubernetes-validations': [{ rule: 'self > 10' }] } };
+    const schema = structuralOf(object({ spec: object({ count, list }) }));
+    const having = (value: number) => ({ metadata: {}, spec: { count: value, list: [1] } });
+    assert.deepEqual(texts(validateRules(having(1), schema, having(1), [])), [
+      'spec.count: Invalid value: "integer": failed rule: self > oldSelf',
+    ]);
+    assert.deepEqual(texts(validateRules(having(11), schema, having(1), [])), []);
+  });
+
   it('follows JSON paths', () => {
     const value = {
       metadata: { labels: { 'a.b/c': 'x' } },

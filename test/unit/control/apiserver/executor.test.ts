@@ -59,6 +59,14 @@ describe('the write executor', () => {
     await assert.rejects(client.create(CONFIGMAPS, configMap('one')), isAlreadyExists);
   });
 
+  it('refuses a new object with a resourceVersion, after admission and validation', async () => {
+    const copied = (name: string, namespace: string) => ({ metadata: { name, namespace, resourceVersion: '7' } });
+    await assert.rejects(client.create(CONFIGMAPS, copied('one', 'absent')), isNotFound);
+    await assert.rejects(client.create(CONFIGMAPS, copied('No Name', 'default')), isInvalid);
+    await assert.rejects(client.create(CONFIGMAPS, copied('one', 'default')), /resourceVersion should not be set/);
+    await assert.rejects(client.get(CONFIGMAPS, 'default', 'one'), isNotFound);
+  });
+
   it('makes names from generateName', async () => {
     const unnamed: KubeObject = { metadata: { generateName: 'gen-', namespace: 'default' } };
     const made = await client.create(CONFIGMAPS, unnamed);

@@ -86,6 +86,7 @@ describe('volumes of a machine', () => {
     await h.clock.advance(200);
     assert.deepEqual([...pool.volumes.values()], [3 * GIB]);
     assert.deepEqual((await read('data')).status?.capacity, { storage: '3Gi' });
+    assert.deepEqual((await read('data')).status?.allocatedResources, { storage: '3Gi' });
   });
 
   it('grow only where they are: a machine with a copy has nothing to resize', async () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { DEFAULT_FLOW_SCHEMAS, DEFAULT_PRIORITY_LEVELS } from '../../../../../src/api/flowcontrol/defaults.js';
 import type { FlowSchema, PriorityLevelConfiguration } from '../../../../../src/api/types/flowcontrol-v1.js';
 import {
+  DEFAULT_FAIRNESS,
   Fairness,
   type Admitted,
   type TooManyRequests,
@@ -9,6 +10,7 @@ import {
 import { compareFlows, flowMatches } from '../../../../../src/control/apiserver/fairness/matching.js';
 import { dealHand } from '../../../../../src/control/apiserver/fairness/queue-set.js';
 import { divideSeats, listWidth, seatFree } from '../../../../../src/control/apiserver/fairness/seats.js';
+import { PrometheusMetrics } from '../../../../../src/observability/metrics.js';
 import type { AuthorizationAttributes } from '../../../../../src/security/authz/authorizer.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
 
@@ -238,5 +240,20 @@ describe('fairness', () => {
     assert.deepEqual(dealHand('x', options), dealHand('x', options));
     assert.equal(new Set(dealHand('x', options)).size, 6);
     assert.notDeepEqual(dealHand('x', options), dealHand('y', options));
+  });
+});
+
+describe('the metrics of priority levels', () => {
+  it('give the nominal seats of each level, as long as it exists', async () => {
+    const metrics = new PrometheusMetrics();
+    const fairness = new Fairness(new ManualClock(), DEFAULT_FAIRNESS, metrics);
+    const levels = fairness.followed().find(({ resource }) => resource === 'prioritylevelconfigurations');
+    const limited = { nominalConcurrencyShares: 50, limitResponse: { type: 'Reject' } };
+    const level = { metadata: { name: 'own' }, spec: { type: 'Limited', limited } };
+    const line = /^apiserver_flowcontrol_nominal_limit_seats\{priority_level="own"\} [1-9]/m;
+    levels?.reset([level]);
+    assert.match(await metrics.render(), line);
+    levels?.reset([]);
+    assert.doesNotMatch(await metrics.render(), line);
   });
 });
