@@ -13,6 +13,8 @@
 INTERNET=skein-lab-$LAB-internet
 # One line for each host: host, site, kind of the site, position in the site.
 SITES=$RUN/sites
+# The position of an inner site's router on the LAN of the site before it.
+INNER_POSITION=13
 
 has_sites() { [ -s "$SITES" ]; }
 need_sites() { has_sites || die "this needs a lab with sites (scripts/lab up 3 --sites 'public:1 nat:2 nat:3')"; }
@@ -24,11 +26,12 @@ in_router() { local s=$1; shift; nsenter --net="/run/netns/$(router "$s")" "$@";
 in_internet() { nsenter --net="/run/netns/$INTERNET" "$@"; }
 prefixes() { echo "203.0.113.$((16 * $1))/28 198.51.100.$((16 * $1))/28"; }
 
-# lan_address KIND SITE POSITION; position 0 is the router. All homes have the same addresses.
+# lan_address KIND SITE POSITION; position 0 is the router. All homes but the inner ones have the same addresses.
 lan_address() {
   case $1 in
     public) echo "198.51.100.$((16 * $2 + 1 + $3))/28" ;;
     cloud) echo "172.31.$2.$(($3 == 0 ? 1 : 9 + $3))/24" ;;
+    inner) echo "192.168.2.$(($3 == 0 ? 1 : 9 + $3))/24" ;;
     *) echo "192.168.1.$(($3 == 0 ? 1 : 9 + $3))/24" ;;
   esac
 }
@@ -48,11 +51,13 @@ public_address() {
 
 # plan_sites COUNT 'KIND:H,H KIND:H' prints the lines of $SITES.
 plan_sites() {
-  local count=$1 site s=0 h position seen=()
+  local count=$1 site s=0 h position previous='' seen=()
   for site in $2; do
-    [[ $site =~ ^(public|cloud|nat|random|noudp):[0-9]+(,[0-9]+){0,12}$ ]] ||
-      die "a site is public, cloud, nat, random or noudp, a colon and up to 13 hosts (nat:2,3), not '$site'"
-    s=$((s + 1)) position=0
+    [[ $site =~ ^(public|cloud|nat|random|noudp|inner):[0-9]+(,[0-9]+){0,12}$ ]] ||
+      die "a site is public, cloud, nat, random, noudp or inner, a colon and up to 13 hosts (nat:2,3), not '$site'"
+    [[ $site != inner:* || ($previous =~ ^(public|nat|random|noudp): && $position -lt $INNER_POSITION) ]] ||
+      die "an inner site follows a public site or a home of fewer than $INNER_POSITION hosts"
+    s=$((s + 1)) position=0 previous=$site
     [ $s -le 15 ] || die 'a lab has at most 15 sites'
     for h in $(tr , ' ' <<<"${site#*:}"); do
       seen+=("$h")
@@ -69,7 +74,9 @@ make_forwarding_namespace() {
 }
 
 router_rules() {
-  local s=$1 kind=$2 h inbound='' outbound='' sources=''
+  local s=$1 kind=$2 h inbound='' outbound='' sources='' incoming=''
+  # Its neighbours could route to its LAN.
+  [ "$kind" != inner ] || incoming='iifname wan ct state new drop;'
   for h in $(awk -v s="$s" '$2 == s { print $1 }' "$SITES"); do
     inbound+="iifname admin ip daddr $SUBNET.$h dnat to $(own_address "$h");"
     [ "$kind" = cloud ] || continue
@@ -78,7 +85,7 @@ router_rules() {
     sources+="iifname h$h ip saddr != $(own_address "$h") drop; iifname h$h ip6 saddr != fe80::/10 drop;"
   done
   case $kind in
-    nat | noudp) outbound='oifname wan masquerade;' ;;
+    nat | noudp | inner) outbound='oifname wan masquerade;' ;;
     random) outbound='oifname wan masquerade fully-random;' ;;
   esac
   cat <<END
@@ -87,7 +94,7 @@ table ip router {
   chain outbound { type nat hook postrouting priority srcnat; iifname admin masquerade; $outbound }
   chain input { type filter hook input priority filter; iifname wan ct state new drop; }
   chain udp_filter { type filter hook forward priority filter - 1; }
-  chain forward { type filter hook forward priority filter; oifname admin ct direction reply accept; oifname admin drop; }
+  chain forward { type filter hook forward priority filter; oifname admin ct direction reply accept; oifname admin drop; $incoming }
 }
 table bridge sources {
   chain check { type filter hook prerouting priority filter; $sources }
@@ -95,24 +102,37 @@ table bridge sources {
 END
 }
 
+# make_uplink SITE KIND gives the site's router its device `wan`, and prints that device's address and its gateway.
+make_uplink() {
+  local s=$1 outer=$(($1 - 1)) kind gateway
+  if [ "$2" = inner ]; then
+    kind=$(awk -v s="$outer" '$2 == s { print $3; exit }' "$SITES")
+    gateway=$(lan_address "$kind" "$outer" 0)
+    ip -n "$(router "$outer")" link add inner up master lan type veth peer name wan netns "$(router "$s")" &&
+      echo "$(lan_address "$kind" "$outer" $INNER_POSITION) ${gateway%/*}"
+    return
+  fi
+  ip -n "$INTERNET" -batch - <<END && echo "203.0.113.$((16 * s + 2))/28 203.0.113.$((16 * s + 1))"
+link add site$s up type veth peer name wan netns $(router "$s")
+addr add 203.0.113.$((16 * s + 1))/28 dev site$s
+route add 198.51.100.$((16 * s))/28 via 203.0.113.$((16 * s + 2))
+END
+}
+
 make_router() {
-  local s=$1 kind=$2 ns
+  local s=$1 kind=$2 ns uplink
   ns=$(router "$s")
   [ -e "/run/netns/$ns" ] && return
   make_forwarding_namespace "$ns" &&
     router_rules "$s" "$kind" | in_router "$s" nft -f - &&
     ip link add "skl${NET}r$s" up master "$BRIDGE" type veth peer name admin netns "$ns" &&
-    ip -n "$INTERNET" -batch - <<END || return 1
-link add site$s up type veth peer name wan netns $ns
-addr add 203.0.113.$((16 * s + 1))/28 dev site$s
-route add 198.51.100.$((16 * s))/28 via 203.0.113.$((16 * s + 2))
-END
+    uplink=$(make_uplink "$s" "$kind") || return 1
   ip -n "$ns" -batch - <<END || return 1
 link add lan up type bridge
 addr add $(lan_address "$kind" "$s" 0) dev lan
 link set wan up
-addr add 203.0.113.$((16 * s + 2))/28 dev wan
-route add default via 203.0.113.$((16 * s + 1))
+addr add ${uplink% *} dev wan
+route add default via ${uplink#* }
 link set admin up
 $(awk -v s="$s" -v net="$SUBNET" '$2 == s { print "addr add " net "." $1 "/24 dev admin" }' "$SITES")
 END
@@ -154,6 +174,7 @@ split_in_sites() {
     in_router "$s" nft "add table bridge split; add chain bridge split forward { type filter hook forward priority -300; };
       add rule bridge split forward iifname h$x oifname h$y drop"
   else
+    [[ "$(kind_of "$x") $(kind_of "$y")" != *inner* ]] || die 'an inner site cannot be split from another: use cut'
     from=$(prefixes "$s") to=$(prefixes "$t")
     in_internet nft "add table ip split; add chain ip split forward { type filter hook forward priority -300; };
       add rule ip split forward ip saddr { ${from/ /,} } ip daddr { ${to/ /,} } drop"
@@ -181,7 +202,7 @@ cmd_udp() {
 cmd_renumber() {
   need_sites; need_host "${1:-}"
   local s old new
-  [[ $(kind_of "$1") =~ public|cloud ]] && die "host $1 is not behind a home router"
+  [[ $(kind_of "$1") =~ public|cloud|inner ]] && die "host $1 is not behind a home router with a public address"
   s=$(site_of "$1") old=$(public_address "$1")
   new=203.0.113.$((16 * s + 2 + (${old##*.} - 16 * s - 1) % 13))
   printf '%s\n' "addr del $old/28 dev wan" "addr add $new/28 dev wan" "route replace default via 203.0.113.$((16 * s + 1))" |
@@ -217,6 +238,7 @@ END
 cmd_link() {
   need_sites; need_host "${1:-}"
   local s delay=0 jitter=0 loss=0 mtu=1500
+  [ "$(kind_of "$1")" != inner ] || die "the site of host $1 has no uplink of its own"
   s=$(site_of "$1")
   shift
   if [ $# = 0 ]; then

@@ -5,7 +5,7 @@ import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
 import { LinkLabeler, networksOf } from '../cluster/network/link-labeler.js';
-import { isTunneled, type NodeAddresses } from '../cluster/network/node-addresses.js';
+import { usesTunnel, type NodeAddresses } from '../cluster/network/node-addresses.js';
 import { pathMetrics } from '../cluster/network/path-metrics.js';
 import { PathMonitor, type PathMonitorDeps } from '../cluster/network/path-monitor.js';
 import { PortForwarder } from '../cluster/network/port-forwarder.js';
@@ -49,7 +49,8 @@ export function createNodePaths(parts: NodePathsParts): NodePaths {
     const update = () => {
       addresses.update(view);
       const node = nodes.get('', nodeName);
-      const own = node && view.paths().some(isTunneled) ? podNetworkAddress(node) : undefined;
+      // Also on a shared link: the other node may not see it as one.
+      const own = node && view.paths().some(usesTunnel) ? podNetworkAddress(node) : undefined;
       if (own !== undefined) for (const forwarder of forwarders) forwarder.listenAt(own);
     };
     return {

@@ -2,6 +2,8 @@
 import type { ClientRequest } from 'node:http';
 
 const DIAL_TIMEOUT_MS = 30_000;
+/** A connection that is idle for this long is probed, so that a stream from a machine that has vanished ends. */
+const KEEP_ALIVE_MS = 30_000;
 
 /** Ends the request with an error when its connection, TLS included, takes longer. What follows may take as long as it likes. */
 export function dialWithin(request: ClientRequest, timeoutMs = DIAL_TIMEOUT_MS): ClientRequest {
@@ -12,6 +14,7 @@ export function dialWithin(request: ClientRequest, timeoutMs = DIAL_TIMEOUT_MS):
     socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => {
       socket.off('timeout', late);
       socket.setTimeout(0);
+      socket.setKeepAlive(true, KEEP_ALIVE_MS);
     });
   });
 }

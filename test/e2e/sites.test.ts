@@ -1,10 +1,7 @@
 /** A rented server and two homes behind NATs, whose machines both have the address 192.168.1.10. More is in test/release/sites.test.ts. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
-import { defaultKubectl } from './harness/kubectl.js';
 import { THREE_SITES } from './harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, WEB_PORT, webPod } from './harness/sites.js';
 import { eachGoesOn } from './harness/steps.js';
@@ -70,25 +67,7 @@ describe('a server and two homes', function () {
     });
   });
 
-  it('forward a port from one home to the other', async () => {
-    const forward = [
-      defaultKubectl ?? 'kubectl',
-      '--kubeconfig',
-      cluster.agent(2).kubeconfig,
-      'port-forward',
-      'web-3',
-      `9000:${WEB_PORT}`,
-    ];
-    const { program, args, env } = lab.commandOn(2, forward);
-    const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: 'ignore' });
-    const closed = once(child, 'close');
-    try {
-      await served(2, 'http://127.0.0.1:9000/', 3);
-    } finally {
-      child.kill();
-      await closed;
-    }
-  });
+  it('forward a port from one home to the other', () => sites.forwardsPort(2, 3));
 
   it('give the Service kubernetes endpoints that pods of every site reach', async () => {
     const api = await cluster.api(1);

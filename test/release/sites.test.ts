@@ -60,6 +60,48 @@ describe('machines anywhere', function () {
     });
   });
 
+  describe("behind a NAT whose router is on the other machine's link", () => {
+    const sites = useSites(2, 'public:1 inner:2', false);
+    const { cluster } = sites;
+    const ask = (...args: string[]) => cluster.kubectl(1, ['--request-timeout=20s', ...args]);
+
+    it('pods reach each other through a tunnel', async () => {
+      // The kubelet then listens on that address alone.
+      cluster.agent(2).env['SKEIN_ADDRESS'] = '192.168.2.10';
+      await cluster.startAgents();
+      await sites.deploy();
+      await sites.allReach();
+      await sites.pathIs(1, 2, 'wireguard');
+      await logOf(sites, 2, 1);
+    });
+
+    it('logs, exec and metrics work from outside', async () => {
+      const { stdout, stderr } = await ask('logs', 'web-2');
+      assert.equal(stdout, `${PAGE_TEXT}h2\n`, stderr);
+      assert.equal((await ask('exec', 'web-2', '--', 'sh', '-c', 'echo $NODE')).stdout, 'h2\n');
+      assert.match((await ask('get', '--raw', '/api/v1/nodes/h2/proxy/metrics')).stdout, /^kubelet_/m);
+      await eventually('h1 has the metrics of both nodes', WAIT_MS, async () => {
+        return (await (await cluster.api(1)).list('/apis/metrics.k8s.io/v1beta1/nodes')).length === 2;
+      });
+    });
+
+    it('port-forward works from outside', () => sites.forwardsPort(1, 2));
+
+    it('the two machines are in different zones', async () => {
+      await eventually('each has a zone of its own', WAIT_MS, async () => {
+        const nodes = await (await cluster.api(1)).list('/api/v1/nodes');
+        return nodes.map(({ metadata }) => metadata.labels['topology.kubernetes.io/zone']).join() === 'link-h1,link-h2';
+      });
+    });
+
+    it('a request for a node that has just gone silent fails, and names the node', async () => {
+      await logOf(sites, 1, 2);
+      await cluster.lab.run('cut', 2);
+      const { stderr } = await cluster.kubectl(1, ['logs', 'web-2']);
+      assert.match(stderr, /error dialing backend: dial tcp \S+:10250: .*the kubelet of node h2/);
+    });
+  });
+
   describe('behind NATs that cannot be punched', () => {
     const sites = useSites(3, 'public:1 random:2 random:3');
     const { lab } = sites.cluster;

@@ -34,9 +34,11 @@ export function verifiedAs(node: string) {
   };
 }
 
+export const usesTunnel = ({ path }: PathStatus): boolean =>
+  path === 'wireguard' || path === 'relay' || path === 'stream';
+
 /** The node is on another link, and the route to its pods does not depend on its InternalIP. */
-export const isTunneled = ({ path, sameLink }: PathStatus): boolean =>
-  !sameLink && (path === 'wireguard' || path === 'relay' || path === 'stream');
+export const isTunneled = (path: PathStatus): boolean => !path.sameLink && usesTunnel(path);
 
 interface Mapping {
   readonly internal: string | undefined;

@@ -6,6 +6,7 @@ import { NETWORK_PATH, type NetworkReport } from '../../../src/api/network-repor
 import type { Json } from './api.js';
 import type { Cluster } from './cluster.js';
 import type { Result } from './command.js';
+import { defaultKubectl } from './kubectl.js';
 import { commandLine, MAIN } from './program.js';
 import { eventually } from './wait.js';
 
@@ -119,6 +120,26 @@ export class Sites {
       500,
     );
     return value;
+  }
+
+  /** Waits until `kubectl port-forward` on the first host, through its own agent, serves the page of the second's pod. */
+  async forwardsPort(at: number, to: number): Promise<void> {
+    const { lab } = this.cluster;
+    const kubectl = [defaultKubectl ?? 'kubectl', '--kubeconfig', this.cluster.agent(at).kubeconfig];
+    const { program, args, env } = lab.commandOn(at, [...kubectl, 'port-forward', `web-${to}`, `9000:${WEB_PORT}`]);
+    const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: 'ignore' });
+    const closed = once(child, 'close');
+    try {
+      await eventually(`h${at} forwards a port to the pod on h${to}`, 60_000, async () => {
+        const curl = ['curl', '-sS', '--noproxy', '*', '--max-time', '3', 'http://127.0.0.1:9000/'];
+        const { stdout, stderr } = await lab.exec(at, curl);
+        assert.equal(stdout, `${PAGE_TEXT}h${to}\n`, stderr);
+        return true;
+      });
+    } finally {
+      child.kill();
+      await closed;
+    }
   }
 
   /** Runs the command line on a host, against its own agent. */

@@ -45,6 +45,8 @@ describe('a public machine and two homes with the same subnet', function () {
     await sites.connected('a', 'b', 'wireguard');
     await mtuBecomes('a', 'b', 1420);
     assert.deepEqual([sites.status('a', 'b')?.encrypted, sites.status('a', 'b')?.sameLink], [true, false]);
+    // The router of `a` is on the link of `pub`, but `a` is not, and its InternalIP does not lead to it.
+    assert.equal(sites.status('pub', 'a')?.sameLink, false);
   });
 
   it("carry masqueraded connections, as of a NodePort, and the machine's own", async () => {

@@ -36,7 +36,11 @@ import { internalIps } from '../../../api/cloud-nodes.js';
 
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {
-  request(options: DialOptions & { readonly node: string }): ClientRequest;
+  /**
+   * Only a `pooled` request may use a kept connection. If the node has gone silent, a request on such a connection would wait until
+   * the kernel gives up, so it needs a deadline of its own.
+   */
+  request(options: DialOptions & { readonly node: string; readonly pooled: boolean }): ClientRequest;
 }
 
 export interface NodeProxyDeps {
@@ -56,9 +60,13 @@ interface Destination {
   readonly port: number;
   readonly path: string;
   readonly open: (options: DialOptions) => ClientRequest;
+  /** Set when the destination is the kubelet of this node. */
+  readonly node?: string;
 }
 
 const KUBELET_PORT = 10250;
+/** For the connection to a kubelet, TLS included. */
+const KUBELET_DIAL_MS = 15_000;
 
 export class NodeProxy {
   constructor(private readonly deps: NodeProxyDeps) {}
@@ -76,19 +84,19 @@ export class NodeProxy {
       response.writeHead(204).end('');
       return;
     }
-    const { open, ...target } = await this.resolve(path, url);
+    const { open, node, ...target } = await this.resolve(path, url);
     // The kubelet reads no body here, and its connections carry this peer's certificate and other users' requests.
     const { 'content-length': _length, 'transfer-encoding': _encoding, ...headers } = forwardedHeaders(request, false);
     await forwardExchange(request, response, {
       body: Buffer.alloc(0),
       open: () => open({ ...target, method: request.method ?? 'GET', headers }),
-      failure: (error) => dialFailure(target.host, target.port, error),
+      failure: (error) => dialFailure(target, node, error),
       refusal: (answer) => (isLog && (answer.statusCode ?? 502) > 206 ? refusalOf(answer) : undefined),
     });
   }
 
   private async forwardPage(request: ApiRequest, response: ApiResponse, path: ResourcePath, url: URL): Promise<void> {
-    const { open, ...target } = await this.resolve(path, url);
+    const { open, node, ...target } = await this.resolve(path, url);
     const elsewhere = missingSlash(request, path.rest, url);
     if (elsewhere !== undefined) {
       response.writeHead(301, { Location: elsewhere, 'Content-Length': 0 }).end('');
@@ -99,18 +107,18 @@ export class NodeProxy {
     await forwardExchange(request, response, {
       open: () => open({ ...target, method: request.method ?? 'GET', headers }),
       failure: (error) =>
-        new ApiError(503, 'ServiceUnavailable', `error trying to reach service: ${connectionText(error)}`),
+        new ApiError(503, 'ServiceUnavailable', `error trying to reach service: ${connectionText(error)}${hintFor(node)}`),
       adapt: showBelow(source, request.method),
     });
   }
 
   /** Tunnels an upgrade: once the other side has switched protocols, bytes pass both ways untouched. */
   async tunnel(request: ApiRequest, socket: Duplex, head: Buffer, path: ResourcePath, url: URL): Promise<void> {
-    const { open, ...target } = await this.resolve(path, url);
+    const { open, node, ...target } = await this.resolve(path, url);
     const headers = forwardedHeaders(request, true);
     await tunnelExchange(socket, head, {
       open: () => open({ ...target, method: request.method ?? 'GET', headers }),
-      failure: (error) => dialFailure(target.host, target.port, error),
+      failure: (error) => dialFailure(target, node, error),
     });
   }
 
@@ -120,13 +128,13 @@ export class NodeProxy {
     path: string,
     limits: { readonly bytes: number; readonly signal: AbortSignal },
   ): Promise<unknown> {
-    const { open, ...target } = this.kubelet(nodeName, path);
+    const { open, node, ...target } = this.kubelet(nodeName, path, { pooled: true });
     return new Promise((resolve, reject) => {
       const outgoing = open({ ...target, method: 'GET', headers: { accept: 'application/json' } });
       const onAbort = () => outgoing.destroy(abortReason(limits.signal));
       limits.signal.addEventListener('abort', onAbort, { once: true });
       outgoing.once('close', () => limits.signal.removeEventListener('abort', onAbort));
-      outgoing.once('error', (error) => reject(dialFailure(target.host, target.port, error)));
+      outgoing.once('error', (error) => reject(dialFailure(target, node, error)));
       outgoing.once('response', (answer) => {
         if (answer.statusCode !== 200) {
           void refusalOf(answer).then(reject);
@@ -140,13 +148,13 @@ export class NodeProxy {
 
   /** What a kubelet answers to a GET, as it comes. Rejects for anything but a 200, and when the signal aborts before. */
   open(nodeName: string, path: string, signal: AbortSignal): Promise<IncomingMessage> {
-    const { open, ...target } = this.kubelet(nodeName, path);
+    const { open, node, ...target } = this.kubelet(nodeName, path);
     return new Promise((resolve, reject) => {
       const outgoing = open({ ...target, method: 'GET', headers: traceHeaders() });
       const onAbort = () => outgoing.destroy(abortReason(signal));
       signal.addEventListener('abort', onAbort, { once: true });
       outgoing.once('close', () => signal.removeEventListener('abort', onAbort));
-      outgoing.once('error', (error) => reject(dialFailure(target.host, target.port, error)));
+      outgoing.once('error', (error) => reject(dialFailure(target, node, error)));
       outgoing.once('response', (answer) => {
         if (answer.statusCode === 200) resolve(answer);
         else void refusalOf(answer).then(reject);
@@ -219,14 +227,15 @@ export class NodeProxy {
     return this.kubelet(nodeOf(pod), `/${kind}/${path.namespace}/${path.name}/${container}?${query.toString()}`);
   }
 
-  private kubelet(nodeName: string, path: string): Destination {
+  private kubelet(nodeName: string, path: string, { pooled = false } = {}): Destination {
     const { address, port } = this.announced(nodeName);
     const host = this.deps.addresses?.serverHost(nodeName, address) ?? address;
     return {
       host,
       port,
       path,
-      open: (options) => dialWithin(this.deps.dialer.request({ ...options, node: nodeName })),
+      node: nodeName,
+      open: (options) => dialWithin(this.deps.dialer.request({ ...options, node: nodeName, pooled }), KUBELET_DIAL_MS),
     };
   }
 
@@ -341,5 +350,8 @@ async function readJson(answer: IncomingMessage, limitBytes: number): Promise<un
   return JSON.parse(Buffer.concat(parts).toString('utf8'));
 }
 
-const dialFailure = (host: string, port: number, error: Error) =>
-  new ApiError(500, 'InternalError', `error dialing backend: dial tcp ${host}:${port}: ${errorText(error)}`);
+const hintFor = (node: string | undefined) =>
+  node === undefined ? '' : ` (cannot reach the kubelet of node ${node}; "skein check --network" tests the path)`;
+
+const dialFailure = ({ host, port }: Pick<Destination, 'host' | 'port'>, node: string | undefined, error: Error) =>
+  new ApiError(500, 'InternalError', `error dialing backend: dial tcp ${host}:${port}: ${errorText(error)}${hintFor(node)}`);

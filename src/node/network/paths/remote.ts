@@ -27,6 +27,7 @@ export interface Remote {
   relayed: (Forwarded & { readonly by: string }) | undefined;
   /** Where its WireGuard was when it last worked. */
   endpoint: Endpoint | undefined;
+  /** That endpoint is the node itself on this machine's link, and not a router in front of it. */
   isEndpointOnLink: boolean;
   /** Ticks since the path in use was last answered, while its agent runs. */
   silentTicks: number;

@@ -46,6 +46,16 @@ const mayUseTunnel = ({ pair }: Remote) =>
 export const needsTunnel = ({ pair, isRunning }: Remote): boolean =>
   pair.probed.includes('wireguard') && (isRunning || pair.current !== 'direct');
 
+/**
+ * The node's packets come from an address of its own on this link, and its InternalIP is on this link too. An endpoint on this link
+ * does not show that by itself: it may be a NAT router with the node behind it.
+ */
+export function isNeighbour(remote: Remote, around: Pick<Surroundings, 'isOnLink'>): boolean {
+  const host = remote.endpoint && hostOf(remote.endpoint);
+  if (host === undefined || remote.link === 'none' || !around.isOnLink(host)) return false;
+  return [remote.peer.address, ...(announcementOf(remote)?.addresses ?? [])].includes(host);
+}
+
 export class Tunnels {
   /** Why a device could not be set up at the last attempt. */
   problem: string | undefined;
@@ -147,8 +157,7 @@ export class Tunnels {
     const wanted = remotes.flatMap((remote): WantedPeer[] => {
       const [publicKey, attempt, present] = [keyOf(remote), attempts.get(remote), this.stateOf(remote)];
       if (remote.pair.works('wireguard')) remote.endpoint = present?.endpoint ?? remote.endpoint;
-      const host = remote.endpoint && hostOf(remote.endpoint);
-      remote.isEndpointOnLink = host !== undefined && around.isOnLink(host);
+      remote.isEndpointOnLink = isNeighbour(remote, around);
       const reset =
         attempt !== undefined && Math.abs(nowSeconds - (present?.handshakeAt ?? 0)) > FRESH_HANDSHAKE_SECONDS;
       const candidates = reset ? this.candidatesOf(remote, around) : [];

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { createServer, request, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { freePort } from '../../../support/ports.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -326,6 +327,15 @@ describe('the HTTP surface', () => {
       const unclear = await fetch(`${url}/api/v1/namespaces/default/pods/p/log`);
       const { message } = (await unclear.json()) as { message: string };
       assert.equal(message, 'a container name must be specified for pod p, choose one of: [a b]');
+    });
+
+    it('names the node whose kubelet cannot be reached', async () => {
+      const status = { daemonEndpoints: { kubeletEndpoint: { Port: await freePort() } } };
+      await parts.client.patch(NODES, '', 'n1', 'merge', { status }, { subresource: 'status' });
+      for (const path of ['namespaces/default/pods/p/log?container=a', 'nodes/n1/proxy/metrics']) {
+        const { message } = (await (await fetch(`${url}/api/v1/${path}`)).json()) as { message: string };
+        assert.match(message, /refused.*cannot reach the kubelet of node n1; "skein check --network"/i);
+      }
     });
 
     it('tunnels an upgraded exec byte for byte', async () => {
