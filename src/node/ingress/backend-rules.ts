@@ -49,7 +49,7 @@ const TUNNEL_TIMEOUT_MS = 3_600_000;
 export function backendRules(options: RouteOptions, context: BackendContext): Fragment[] {
   if (options.closed) return [conf`http-request deny status 503`];
   return [
-    ...(options.refusesAcme ? [conf`http-request deny status 404 if { path_beg /.well-known/acme-challenge/ }`] : []),
+    ...(options.refusesAcme ? [conf`http-request deny status 404 if { var(txn.path) -m beg /.well-known/acme-challenge/ }`] : []),
     ...accessRules(options, context),
     ...(options.maxBodyBytes === undefined ? [] : bodyLimitRules(options.maxBodyBytes, context)),
     ...(options.failing === undefined ? [] : [failureRule(options.failing)]),
@@ -188,10 +188,15 @@ function pathRules({ replacePath, redirectTo, redirect, appRoot, rewrite }: Rout
     ...(redirectTo ? redirectRules(redirectTo) : []),
   ];
   if (redirect) rules.push(conf`http-request redirect location ${format(redirect.location)} code ${redirect.code}`);
-  if (appRoot !== undefined) rules.push(conf`http-request redirect location ${format(appRoot)} code 302 if { path / }`);
+  if (appRoot !== undefined) rules.push(conf`http-request redirect location ${format(appRoot)} code 302 if { var(txn.path) -m str / }`);
   if (rewrite) {
     const pattern = confinedRegex(rewrite.pattern, { ignoreCase: true });
-    rules.push(conf`http-request replace-path ${quoted(pattern)} ${rewriteTarget(rewrite.target)}`);
+    // nginx rewrites the normalized path.
+    rules.push(
+      conf`http-request normalize-uri path-merge-slashes`,
+      conf`http-request normalize-uri path-strip-dot`,
+      conf`http-request replace-path ${quoted(pattern)} ${rewriteTarget(rewrite.target)}`,
+    );
   }
   return rules;
 }
@@ -202,9 +207,9 @@ function replacePathRule({ prefix, by }: Option<'replacePath'>): Fragment {
   if (prefix === undefined) return conf`http-request set-path ${literal(by || '/')}`;
   const start = escapeRegex(withoutTrailingSlashes(prefix));
   const target = withoutTrailingSlashes(by);
-  // A path must not become empty, so a slash always stays.
+  // A path must not become empty, so one slash always stays. Two would start a host name.
   return target === ''
-    ? conf`http-request replace-path ${quoted(`^${start}/?(.*)$`)} ${prefixReplacement('/')}`
+    ? conf`http-request replace-path ${quoted(`^${start}/*(.*)$`)} ${prefixReplacement('/')}`
     : conf`http-request replace-path ${quoted(`^${start}(.*)$`)} ${prefixReplacement(target)}`;
 }
 

@@ -163,7 +163,7 @@ const VARIABLES: ReadonlyMap<string, string> = new Map([
   ['$best_http_host', '%[req.hdr(host)]'],
   ['$request_uri', '%[pathq]'],
   ['$escaped_request_uri', '%[pathq,url_enc]'],
-  ['$uri', '%[path]'],
+  ['$uri', '%[var(txn.path)]'],
   ['$request_method', '%[method]'],
   ['$scheme', '%[var(txn.scheme)]'],
   ['$pass_access_scheme', '%[var(txn.scheme)]'],

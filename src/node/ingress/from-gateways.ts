@@ -25,6 +25,7 @@ import type {
 import { isHostname } from './emitter.js';
 import { readKeyPair } from './key-pair.js';
 import { originOf } from './origin.js';
+import { decodedPath } from './request-path.js';
 import { MAX_ROUTES_PER_OBJECT } from './routes.js';
 import type {
   Certificate,
@@ -253,7 +254,7 @@ const httpRules = ({ spec }: HTTPRoute): Rule[] =>
 function httpMatch({ path = {}, headers = [], queryParams = [], method }: HTTPRouteMatch): Match {
   const { type = 'PathPrefix', value = '/' } = path;
   return {
-    path: value,
+    path: type === 'RegularExpression' ? value : decodedPath(value),
     match: KINDS[type],
     conditions: [
       ...(method === undefined ? [] : [{ of: 'method', name: '', value: method } as const]),

@@ -12,6 +12,7 @@ import { escapeRegex, isHostname } from './emitter.js';
 import type { ForwardAuthPolicy } from './forward-auth-annotations.js';
 import { readKeyPair } from './key-pair.js';
 import { originOf } from './origin.js';
+import { decodedPath } from './request-path.js';
 import { MAX_ROUTES_PER_OBJECT, oldestFirst } from './routes.js';
 import type {
   Canary,
@@ -207,12 +208,12 @@ class IngressReader {
     });
   }
 
-  private pathRoute({ path: given, pathType, backend }: HTTPIngressPath, common: RouteOptions) {
-    const path = given || '/';
+  private pathRoute({ path: given = '', pathType, backend }: HTTPIngressPath, common: RouteOptions) {
     const target = this.targetOf(backend);
     if (!target) return undefined;
     const { rewrite, ...unchanged } = common;
-    const regex = REGEX_MARKS.test(path) && (this.has('use-regex') || rewrite !== undefined);
+    const regex = REGEX_MARKS.test(given) && (this.has('use-regex') || rewrite !== undefined);
+    const path = regex ? given : decodedPath(given || '/');
     const problem = pathProblem(path, regex);
     if (problem !== undefined) {
       this.problem('RouteNotUsed', `the path "${path}" ${problem}`);

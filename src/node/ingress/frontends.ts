@@ -15,6 +15,7 @@ import {
   type Line,
 } from './emitter.js';
 import { GROUP, type Matching } from './matching.js';
+import { lookupsOf, normalizePathRules, restorePathRules } from './request-path.js';
 import type { ListenPort } from './routes.js';
 import type { ProxySettings } from './settings.js';
 
@@ -118,14 +119,9 @@ frontend web from http`),
     ...lines(conf`
   tcp-request session set-var-fmt(sess.client) %[src]
   tcp-request session set-var-fmt(sess.client_port) %[dst_port]
-  tcp-request session set-var(sess.port) so_name
-  http-request set-var(txn.unclean) bool(true) if { url -m sub /. // %2e %2E '#' }
-  http-request normalize-uri fragment-strip if { var(txn.unclean) -m found }
-  http-request set-path %[path,regsub(%2e,.,ig)] if { var(txn.unclean) -m found }
-  http-request normalize-uri path-strip-dot if { var(txn.unclean) -m found }
-  http-request normalize-uri path-strip-dotdot full if { var(txn.unclean) -m found }
-  http-request normalize-uri path-merge-slashes if { var(txn.unclean) -m found }
-  http-request set-var(txn.path) path
+  tcp-request session set-var(sess.port) so_name`),
+    ...normalizePathRules().map(indented),
+    ...lines(conf`
   http-request return status 200 content-type text/plain lf-string %[${challenge}] if { path_beg /.well-known/acme-challenge/ } { ${challenge} -m found }
   http-request set-var(txn.scheme) ssl_fc,iif(https,http)`),
     ...forwardedHeaderRules(settings).map((rule) => indented(conf`http-request ${rule}`)),
@@ -134,6 +130,7 @@ frontend web from http`),
   http-request set-var(txn.host) req.hdr(host),field(1,:),lower`),
     ...siteRules(matching.addresses),
     ...routeRules(matching.rules),
+    ...restorePathRules().map(indented),
     ...lines(conf`
   http-request redirect scheme https code 308 if { var(txn.route) -m end ${HTTPS_ONLY} } !{ var(txn.scheme) -m str https }`),
     ...canaries,
@@ -201,19 +198,15 @@ function siteRules(addresses: readonly Fragment[]): Line[] {
 
 /** Exact paths, then patterns, then prefixes. A group in which no route matches leaves the request to the next stage. */
 function routeRules(rules: Matching['rules']): Line[] {
-  const stages = [
-    ['exact', conf`concat(,txn.path),map_str(exact.map)`],
-    ['regex', conf`concat(,txn.path),map_reg(regex.map)`],
-    ['prefix', conf`concat(,txn.path,/),map_beg(prefix.map)`],
-  ] as const;
+  const lookups = lookupsOf(conf`txn.path`);
   let grouped = false;
-  return stages.flatMap(([name, lookup]) => {
+  return (['exact', 'regex', 'prefix'] as const).flatMap((name) => {
     const open = joined([
       conf`!{ var(txn.route) -m found }`,
       ...(grouped ? [conf`|| { var(txn.route) -m beg ${GROUP} }`] : []),
     ]);
     grouped ||= rules[name].length > 0;
-    return [indented(conf`http-request set-var(txn.route) var(txn.site),${lookup} if ${open}`), ...rules[name]];
+    return [indented(conf`http-request set-var(txn.route) ${lookups[name]} if ${open}`), ...rules[name]];
   });
 }
 

@@ -1,5 +1,7 @@
 /** HAProxy by the configuration that Ingresses give it: real requests, to pods that are small servers on loopback. */
 import assert from 'node:assert/strict';
+import { connect as connectHttp2 } from 'node:http2';
+import { text } from 'node:stream/consumers';
 import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -64,6 +66,87 @@ describe('Ingresses by HAProxy', function () {
       assert.equal(await podOf(path ?? ''), pod, path);
     }
     assert.equal((await ask('/', 'other.com')).status, 404);
+  });
+
+  describe('with an open route beside a protected one', () => {
+    const host = 'raw.example.com';
+    const received = async (path: string) => {
+      const { status, body } = await ask(path, host);
+      return status === 200 ? (JSON.parse(body).url as string) : status;
+    };
+
+    before(async () => {
+      const nginx = 'nginx.ingress.kubernetes.io';
+      await ingress('raw-closed', host, [to('b', '/admin'), to('b', '/%7Eroot')], { [`${nginx}/whitelist-source-range`]: '192.0.2.0/24' });
+      await ingress('raw-rewritten', host, [to('a', '/app/(.*)', 'ImplementationSpecific')], {
+        [`${nginx}/rewrite-target`]: '/$1',
+      });
+      await ingress('raw-open', host, [to('a'), to('a', '/admin/open'), to('a', '/admin/up', 'Exact')]);
+      await eventually(async () => assert.equal(await received('/admin/open'), '/admin/open'));
+    });
+
+    it('forwards the path and the query as they were sent', async () => {
+      for (const path of [
+        '/fit/http://a.test/x',
+        '/fit/https%3A%2F%2Fa.test%2Fx%2Ejpg?sig=%41%2f//../%zz%',
+        '/a//b/./c//?',
+        '/%7Euser/a%20b/%2561dmin',
+        '/.well-known/..a/b..',
+        '/admin/open//a%2fb',
+        '/100%',
+      ]) {
+        assert.equal(await received(path), path);
+      }
+    });
+
+    it('applies the rules of a route to every spelling of its path', async () => {
+      for (const path of [
+        '/~root',
+        '/%7Eroot',
+        '//admin',
+        '/./admin',
+        '/%61dmin',
+        '/admin%2Fx',
+        '/%2fadmin',
+        '/x/../admin',
+        '/x//../admin',
+        '/x/..%2Fadmin',
+        '/admin/open/%2E%2e/x',
+        '/admin/open/..',
+      ]) {
+        assert.equal(await received(path), 403, path);
+      }
+      assert.equal(await received('/x/../%%36%31dmin'), 400);
+    });
+
+    it('forwards the normalized path where a pod could read the original as that of another route', async () => {
+      for (const [path = '', forwarded] of [
+        ['/admin/../x?a=%41', '/x?a=%41'],
+        ['/admin/%2e%2e/x', '/x'],
+        ['/admin/..%2fx', '/x'],
+        ['/x/../admin//../y', '/y'],
+        ['/admin//open', '/admin/open'],
+        ['/admin/./up', '/admin/up'],
+        ['/admin/%75p', '/admin/up'],
+        ['//x/admin', '/x/admin'],
+      ]) {
+        assert.equal(await received(path), forwarded, path);
+      }
+    });
+
+    it('merges slashes before a rewrite, and leaves encoded ones', async () => {
+      assert.equal(await received('/app//x//a%2Fb?c'), '/x/a%2Fb?c');
+    });
+
+    it('does the same for HTTP/2', async () => {
+      const session = connectHttp2(`https://127.0.0.1:${bench.httpsPort}`, { rejectUnauthorized: false });
+      const path = '/fit/http://a.test/%78?%41';
+      try {
+        assert.equal(JSON.parse(await text(session.request({ ':path': path, ':authority': host }))).url, path);
+      } finally {
+        session.close();
+      }
+    });
   });
 
   it('tells the pods who asked, and believes no client about it', async () => {
