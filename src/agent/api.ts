@@ -127,7 +127,9 @@ export function createApi(
   );
   const { reads, client } = pipeline;
   const { certificates } = enrolment;
-  const [pool, unpooled] = [true, false].map((keepAlive) => new HttpsAgent({ keepAlive, maxSockets: SOCKETS_PER_NODE }));
+  const [pool, unpooled] = [true, false].map(
+    (keepAlive) => new HttpsAgent({ keepAlive, maxSockets: SOCKETS_PER_NODE }),
+  );
   const tlsFor = (name: string) =>
     isUpstreamKubelet(replica.get({ group: '', resource: 'nodes', namespace: '', name })?.metadata.labels)
       ? certificates.kubeletClientTls
@@ -139,7 +141,8 @@ export function createApi(
     random,
     addresses: sites.addresses,
     dialer: {
-      request: ({ node, pooled, ...options }) => httpsRequest({ ...options, agent: pooled ? pool : unpooled, ...tlsFor(node), ...verifiedAs(node) }),
+      request: ({ node, pooled, ...options }) =>
+        httpsRequest({ ...options, agent: pooled ? pool : unpooled, ...tlsFor(node), ...verifiedAs(node) }),
     },
   });
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));

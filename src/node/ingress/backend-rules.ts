@@ -49,7 +49,9 @@ const TUNNEL_TIMEOUT_MS = 3_600_000;
 export function backendRules(options: RouteOptions, context: BackendContext): Fragment[] {
   if (options.closed) return [conf`http-request deny status 503`];
   return [
-    ...(options.refusesAcme ? [conf`http-request deny status 404 if { var(txn.path) -m beg /.well-known/acme-challenge/ }`] : []),
+    ...(options.refusesAcme
+      ? [conf`http-request deny status 404 if { var(txn.path) -m beg /.well-known/acme-challenge/ }`]
+      : []),
     ...accessRules(options, context),
     ...(options.maxBodyBytes === undefined ? [] : bodyLimitRules(options.maxBodyBytes, context)),
     ...(options.failing === undefined ? [] : [failureRule(options.failing)]),
@@ -188,7 +190,8 @@ function pathRules({ replacePath, redirectTo, redirect, appRoot, rewrite }: Rout
     ...(redirectTo ? redirectRules(redirectTo) : []),
   ];
   if (redirect) rules.push(conf`http-request redirect location ${format(redirect.location)} code ${redirect.code}`);
-  if (appRoot !== undefined) rules.push(conf`http-request redirect location ${format(appRoot)} code 302 if { var(txn.path) -m str / }`);
+  if (appRoot !== undefined)
+    rules.push(conf`http-request redirect location ${format(appRoot)} code 302 if { var(txn.path) -m str / }`);
   if (rewrite) {
     const pattern = confinedRegex(rewrite.pattern, { ignoreCase: true });
     // nginx rewrites the normalized path.

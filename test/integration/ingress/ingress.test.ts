@@ -77,7 +77,9 @@ describe('Ingresses by HAProxy', function () {
 
     before(async () => {
       const nginx = 'nginx.ingress.kubernetes.io';
-      await ingress('raw-closed', host, [to('b', '/admin'), to('b', '/%7Eroot')], { [`${nginx}/whitelist-source-range`]: '192.0.2.0/24' });
+      await ingress('raw-closed', host, [to('b', '/admin'), to('b', '/%7Eroot')], {
+        [`${nginx}/whitelist-source-range`]: '192.0.2.0/24',
+      });
       await ingress('raw-rewritten', host, [to('a', '/app/(.*)', 'ImplementationSpecific')], {
         [`${nginx}/rewrite-target`]: '/$1',
       });

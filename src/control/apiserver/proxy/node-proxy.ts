@@ -107,7 +107,11 @@ export class NodeProxy {
     await forwardExchange(request, response, {
       open: () => open({ ...target, method: request.method ?? 'GET', headers }),
       failure: (error) =>
-        new ApiError(503, 'ServiceUnavailable', `error trying to reach service: ${connectionText(error)}${hintFor(node)}`),
+        new ApiError(
+          503,
+          'ServiceUnavailable',
+          `error trying to reach service: ${connectionText(error)}${hintFor(node)}`,
+        ),
       adapt: showBelow(source, request.method),
     });
   }
@@ -354,4 +358,8 @@ const hintFor = (node: string | undefined) =>
   node === undefined ? '' : ` (cannot reach the kubelet of node ${node}; "skein check --network" tests the path)`;
 
 const dialFailure = ({ host, port }: Pick<Destination, 'host' | 'port'>, node: string | undefined, error: Error) =>
-  new ApiError(500, 'InternalError', `error dialing backend: dial tcp ${host}:${port}: ${errorText(error)}${hintFor(node)}`);
+  new ApiError(
+    500,
+    'InternalError',
+    `error dialing backend: dial tcp ${host}:${port}: ${errorText(error)}${hintFor(node)}`,
+  );
