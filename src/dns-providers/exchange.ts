@@ -33,6 +33,7 @@ export function valuesIn(reply: Buffer, name: string, type: RecordType): string[
   return (decode(reply).answers ?? []).flatMap((answer) => {
     if (answer.type !== type || answer.name.toLowerCase() !== name) return [];
     if (answer.type === 'TXT') return [[answer.data].flat().map(String).join('')];
+    if (answer.type === 'CNAME') return [answer.data.toLowerCase()];
     return answer.type === 'A' || answer.type === 'AAAA' ? [answer.data] : [];
   });
 }

@@ -1,22 +1,29 @@
 /** How controllers reach DNS providers. Their code is loaded on first use. */
 import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
+import type { CloudflareState } from './cloudflare.js';
 import type { DnsProvider } from './settings.js';
 import type { DnsZone } from './zone.js';
 
 export interface DnsNetwork {
+  /** For one round of work: it may answer from what it read a few seconds ago. */
   zone(provider: DnsProvider): Promise<DnsZone>;
   /** Whether every name server of the zone that answers has these TXT values. Rejects if none is found or answers. */
   isPublished(provider: DnsProvider, name: string, values: readonly string[]): Promise<boolean>;
 }
 
-export const dnsNetwork = (deps: { readonly clock: Clock; readonly random: Random }): DnsNetwork => ({
-  async zone(provider) {
-    const { access } = provider;
-    return access.provider === 'rfc2136'
-      ? (await import('./rfc2136.js')).rfc2136Zone(deps, provider, access)
-      : (await import('./cloudflare.js')).cloudflareZone(deps.clock, provider, access);
-  },
-  isPublished: async (provider, name, values) =>
-    (await import('./published.js')).isPublished(deps, provider, name, values),
-});
+export function dnsNetwork(deps: { readonly clock: Clock; readonly random: Random }): DnsNetwork {
+  /** By the provider's Secret, so a changed one starts afresh. */
+  const states = new WeakMap<object, CloudflareState>();
+  return {
+    async zone(provider) {
+      const { access, secret } = provider;
+      if (access.provider === 'rfc2136') return (await import('./rfc2136.js')).rfc2136Zone(deps, provider, access);
+      const state = states.get(secret) ?? {};
+      states.set(secret, state);
+      return (await import('./cloudflare.js')).cloudflareZone(deps.clock, provider, access, state);
+    },
+    isPublished: async (provider, name, values) =>
+      (await import('./published.js')).isPublished(deps, provider, name, values),
+  };
+}

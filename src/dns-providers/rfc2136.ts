@@ -5,8 +5,9 @@ import type { Random } from '../base/random.js';
 import { exchange, valuesIn } from './exchange.js';
 import type { DnsProvider, Rfc2136Access } from './settings.js';
 import { queryMessage, readReply, sign, updateMessage, type Reply } from './wire.js';
-import { aliasError, DnsProviderError, type DnsZone } from './zone.js';
+import { aliasError, ANSWER_TYPES, DnsProviderError, type Answer, type DnsZone, type RecordType } from './zone.js';
 
+const MAX_NAME_LENGTH = 253;
 const NXDOMAIN = 3;
 const YXRRSET = 7;
 const FAILURES: ReadonlyMap<number, string> = new Map([
@@ -46,10 +47,24 @@ export function rfc2136Zone(
     return { message, rcode: reply.rcode };
   }
 
+  async function read(name: string, type: RecordType): Promise<string[]> {
+    const { message } = await send(queryMessage(random.int(0x10000), name, type), NXDOMAIN);
+    return valuesIn(message, name, type);
+  }
+
   return {
-    async read(name, type) {
-      const { message } = await send(queryMessage(random.int(0x10000), name, type), NXDOMAIN);
-      return valuesIn(message, name, type);
+    read,
+    async wildcardFor(name) {
+      // An answer does not show whether it came from a wildcard. But this name gets one only if `name` does not exist: otherwise its
+      // closest encloser is `name` without a wildcard, or that wildcard itself (RFC 4592, section 3.3.1).
+      const probe = `x.*.${name}`;
+      if (name === zone || probe.length > MAX_NAME_LENGTH) return [];
+      const answers: Answer[] = [];
+      for (const type of ANSWER_TYPES) {
+        answers.push(...(await read(probe, type)).map((value) => ({ type, value })));
+        if (type === 'CNAME' && answers.length > 0) break;
+      }
+      return answers;
     },
     async apply(changes) {
       const { rcode } = await send(updateMessage(random.int(0x10000), zone, ttlSeconds, changes), YXRRSET);

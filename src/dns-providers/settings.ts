@@ -94,7 +94,7 @@ export function providerFor(
     .toSorted((a, b) => b.zone.length - a.zone.length || (nameOf(a) < nameOf(b) ? -1 : 1))[0];
 }
 
-const isWithin = (name: string, domain: string) => name === domain || name.endsWith(`.${domain}`);
+export const isWithin = (name: string, domain: string) => name === domain || name.endsWith(`.${domain}`);
 
 export const isDnsName = (name: string) =>
   name.length <= 253 && name.split('.').every((label) => /^[\w-]{1,63}$/.test(label));
@@ -114,6 +114,8 @@ function readProvider(secret: Secret): DnsProvider {
   if (outside !== undefined) throw new Error(`domains: ${outside} is not in the zone ${zone}`);
   const ttl = values.get('ttl') ?? String(DEFAULT_TTL_S[provider]);
   if (!/^[1-9]\d{0,4}$/.test(ttl)) throw new Error('ttl must be a number of seconds from 1 to 99999');
+  if (provider === 'cloudflare' && ttl !== '1' && (Number(ttl) < 30 || Number(ttl) > 86_400))
+    throw new Error('ttl at Cloudflare must be from 60 (30 in Enterprise zones) to 86400, or 1 for automatic');
   return {
     secret,
     zone,

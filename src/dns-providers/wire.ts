@@ -22,7 +22,7 @@ function uint(bytes: number, ...values: number[]): Buffer {
 export const withLength = (data: Buffer) => Buffer.concat([uint(2, data.length), data]);
 
 function wireName(name: string): Buffer {
-  if (!isDnsName(name.replace(/^\*\./, 'x.'))) throw new DnsProviderError(`${name} is not a DNS name`);
+  if (!isDnsName(name.replace(/(^|\.)\*\./, '$1x.'))) throw new DnsProviderError(`${name} is not a DNS name`);
   return Buffer.concat([
     ...name.split('.').flatMap((label) => [uint(1, label.length), Buffer.from(label)]),
     uint(1, 0),
@@ -41,7 +41,7 @@ export const queryMessage = (id: number, name: string, type: RecordType) =>
 
 /** A server silently ignores records for a name that has a CNAME, so the update requires that there is none. */
 export function updateMessage(id: number, zone: string, ttl: number, changes: readonly RecordChange[]): Buffer {
-  const names = new Set(changes.map(({ name }) => name));
+  const names = new Set(changes.filter(({ type }) => type !== 'CNAME').map(({ name }) => name));
   const prerequisites = [...names].map((name) => record(name, TYPE.CNAME, CLASS.NONE, 0, NO_DATA));
   const updates = changes.flatMap(({ action, name, type, values }) => {
     const each = (recordClass: number, seconds: number) =>

@@ -13,10 +13,10 @@ import { createEventRecorder } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
 import type { DnsNetwork } from '../../dns-providers/network.js';
 import { isProviderSecret, providerFor, readProviders, type DnsProvider } from '../../dns-providers/settings.js';
-import type { DnsZone } from '../../dns-providers/zone.js';
+import { markerOf, type DnsZone } from '../../dns-providers/zone.js';
 import type { FederationEnvironment } from '../part.js';
 import { hostsOf } from './hosts.js';
-import { markerOf, pointHost } from './point-host.js';
+import { pointHost } from './point-host.js';
 
 type Environment = Omit<FederationEnvironment, 'links' | 'nodeName'>;
 

@@ -3,7 +3,7 @@
  * or has just rebooted, still believes that it serves, and must not take the name back.
  */
 import { ipFamilyOf, type IpAddress } from '../../base/ip-address.js';
-import type { DnsZone, RecordChange } from '../../dns-providers/zone.js';
+import { markerOf, type DnsZone, type RecordChange } from '../../dns-providers/zone.js';
 
 /** Of each family, so that an answer fits into a datagram. */
 const MAX_ADDRESSES = 16;
@@ -22,9 +22,6 @@ function isLater(marker: string, own: Home): boolean {
     ? Number(fields.get('epoch')) > own.epoch
     : Date.parse(fields.get('created') ?? '') > Date.parse(own.created);
 }
-
-export const markerOf = (host: string) =>
-  host.startsWith('*.') ? `_skein-wildcard${host.slice(1)}` : `_skein.${host}`;
 
 export async function pointHost(
   zone: DnsZone,

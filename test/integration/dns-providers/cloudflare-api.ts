@@ -1,8 +1,9 @@
-/** The three calls of Cloudflare's API that skein makes, on loopback, with the API's rules for batches. */
+/** The three calls of Cloudflare's API that skein makes, on loopback, with the API's rules for batches, names and rate limits. */
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { domainToUnicode } from 'node:url';
 import { makeCertificate } from '../ingress/harness.js';
 
 export interface CloudflareRecord {
@@ -19,6 +20,8 @@ export async function startCloudflareApi(directory: string, zone: string, initia
   let ids = 0;
   const withId = (record: CloudflareRecord) => ({ ...record, id: `r${++ids}` });
   let records = initial.map(withId);
+  const calls = { made: 0, allowed: Infinity };
+  const shown = (record: CloudflareRecord) => ({ ...record, name: domainToUnicode(record.name) });
 
   function batch({ deletes, posts }: { deletes: { id: string }[]; posts: CloudflareRecord[] }) {
     const next = [...records.filter(({ id }) => !deletes.some((one) => one.id === id)), ...posts.map(withId)];
@@ -32,12 +35,13 @@ export async function startCloudflareApi(directory: string, zone: string, initia
 
   const server = createServer({ cert: crt, key }, (request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? '', 'https://api');
+    if (++calls.made > calls.allowed) return void response.writeHead(429, { 'retry-after': '120' }).end();
     const answer = async () => {
       if (request.headers.authorization !== 'Bearer token') throw new Error('Authentication error');
       const call = `${request.method} ${pathname}`;
-      if (call === 'GET /v4/zones') return searchParams.get('name') === zone ? [{ id: 'z1', name: zone }] : [];
+      if (call === 'GET /v4/zones') return searchParams.get('name') === zone ? [{ id: 'z1', name: domainToUnicode(zone) }] : [];
       if (call === 'GET /v4/zones/z1/dns_records')
-        return records.filter(({ name }) => name === searchParams.get('name.exact'));
+        return records.filter(({ name }) => name === (searchParams.get('name.exact') ?? name)).slice(0, Number(searchParams.get('per_page'))).map(shown);
       if (call === 'POST /v4/zones/z1/dns_records/batch')
         return batch((await json(request)) as Parameters<typeof batch>[0]);
       throw new Error('No route for that URI');
@@ -52,6 +56,7 @@ export async function startCloudflareApi(directory: string, zone: string, initia
   return {
     secretData: { provider: 'cloudflare', zone, url, ca: crt, apiToken: 'token', namespaces: '*' },
     records: (name: string) => records.filter((record) => record.name === name),
+    calls,
     stop: () => void server.close(),
   };
 }

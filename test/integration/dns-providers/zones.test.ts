@@ -5,10 +5,12 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { requireAddress } from '../../../src/base/ip-address.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { readProviders } from '../../../src/dns-providers/settings.js';
 import type { RecordChange } from '../../../src/dns-providers/zone.js';
+import { pointHost } from '../../../src/federation/records/point-host.js';
 import { startCloudflareApi } from './cloudflare-api.js';
 import { providerSecret, startNameServer, type NameServer } from './name-server.js';
 
@@ -150,6 +152,69 @@ describe('a zone at Cloudflare', function () {
       api.records('hidden.example.com').map(({ content, proxied }) => [content, proxied]),
       [['192.0.2.2', true]],
     );
+  });
+
+  /** Time moves only when the test says so; deadlines are real. */
+  const steppedClock = () => {
+    const time = { ms: 0 };
+    return { time, clock: { ...systemClock, monotonicMs: () => time.ms } };
+  };
+
+  it('moves a host with one call and checks many with a few, also in a zone that is too large to list', async () => {
+    const hosts = Array.from({ length: 20 }, (_, i) => `h${i}.example.com`);
+    const home = { protection: 'p', epoch: 1, created: '2026-01-01T00:00:00Z' };
+    const round = async ({ secretData, calls }: typeof api) => {
+      const [zone, before] = [await zoneOf(secretData, steppedClock().clock), calls.made];
+      const results = new Set<string>();
+      for (const host of hosts) results.add(await pointHost(zone, host, [requireAddress('192.0.2.1')], home));
+      return [...results, calls.made - before];
+    };
+    assert.deepEqual(await round(api), ['changed', 24]);
+    assert.deepEqual(await round(api), ['unchanged', 4]);
+    const filler = Array.from({ length: 3_000 }, (_, i) => ({ name: `f${i}.example.com`, type: 'A', content: '192.0.2.9' }));
+    const large = await startCloudflareApi(directory, 'example.com', filler);
+    try {
+      assert.deepEqual(await round(large), ['changed', 62]);
+      assert.deepEqual(await round(large), ['unchanged', 42]);
+    } finally {
+      large.stop();
+    }
+  });
+
+  it("sees its own changes at once, and another cluster's after ten seconds", async () => {
+    const { time, clock } = steppedClock();
+    const zone = await zoneOf(api.secretData, clock);
+    for (const name of ['x', 'y', 'z']) await zone.read(`${name}.example.com`, 'A');
+    await zone.apply([change('replace', 'z', 'A', '192.0.2.1')]);
+    assert.deepEqual(await zone.read('z.example.com', 'A'), ['192.0.2.1']);
+    await (await zoneOf(api.secretData)).apply([change('replace', 'z', 'A', '192.0.2.2')]);
+    time.ms += 10_000;
+    assert.deepEqual(await zone.read('z.example.com', 'A'), ['192.0.2.2']);
+  });
+
+  it('makes no call for as long as a 429 asks', async () => {
+    const { time, clock } = steppedClock();
+    const [shared, provider] = [network(clock), providerOf(api.secretData)];
+    const read = async () => (await shared.zone(provider)).read('none.example.com', 'A');
+    api.calls.allowed = 0;
+    await assert.rejects(read(), /too many calls/).finally(() => (api.calls.allowed = Infinity));
+    const { made } = api.calls;
+    time.ms += 119_000;
+    await assert.rejects(read(), /too many calls/);
+    assert.equal(api.calls.made, made);
+    time.ms += 1_000;
+    assert.deepEqual(await read(), []);
+  });
+
+  it('finds an international zone and its records', async () => {
+    const name = '_x.xn--bcher-kva.example';
+    const other = await startCloudflareApi(directory, name.slice(3), [{ name, type: 'TXT', content: '"x"' }]);
+    assert.deepEqual(await (await zoneOf(other.secretData)).read(name, 'TXT').finally(other.stop), ['x']);
+  });
+
+  it('refuses a TTL that Cloudflare refuses', () => {
+    const isValid = (ttl: string) => readProviders([providerSecret({ ...api.secretData, ttl })]).valid.length === 1;
+    assert.deepEqual(['1', '10', '60', '86400', '86401'].filter(isValid), ['1', '60', '86400']);
   });
 
   it('says what is wrong with the token or the zone', async () => {

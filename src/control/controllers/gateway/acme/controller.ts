@@ -16,7 +16,7 @@ import { Controller, type ReconcileResult } from '../../../../client/controller.
 import type { SharedDeps } from '../../deps.js';
 import { stateOf } from '../../loadbalancer/nodes.js';
 import { attemptKey, ATTEMPTS_NAME, readAttempt } from './attempts.js';
-import { dnsChallenges } from './dns-challenges.js';
+import { chooseDnsHosts, dnsChallenges } from './dns-challenges.js';
 import { delayMs, due, ISSUED, ISSUER, MAX_WAIT_MS, providerVersions, retryAfterMs, type Attempt } from './due.js';
 import { hostOwners } from '../../../../api/gateway/host-owners.js';
 import { RateLimitedError, type AcmeIssuer, type Issued, type RenewalWindow } from './issuer.js';
@@ -183,12 +183,13 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     const tell = (type: 'Normal' | 'Warning', reason: string, message: string) =>
       owners.forEach((owner) => events.event(owner, type, reason, message));
     const tokens: string[] = [];
+    const failedBefore = before && String(before.hosts) === String(hosts) ? before.failures : 0;
     const records = dnsChallenges(deps, options.dns, byDns, signal);
     const renewed = windows.get(`${namespace}/${secretName}`);
     try {
       const accountKey = settings.accountKey ?? (await (account ??= makeAccount()));
       const issued = await options.issuer.issue(
-        { ...settings, accountKey, byDns: [...byDns.keys()] },
+        { ...settings, accountKey, byDns: await chooseDnsHosts(options.dns, byDns, failedBefore) },
         hosts,
         async (http, dns) => {
           tokens.push(...http.keys());
@@ -204,7 +205,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     } catch (error) {
       signal.throwIfAborted();
       account = undefined;
-      const failures = (before && String(before.hosts) === String(hosts) ? before.failures : 0) + 1;
+      const failures = failedBefore + 1;
       const requestedMs = error instanceof RateLimitedError ? retryAfterMs(error.retryAfter, clock.nowMs()) : 0;
       const waitMs = Math.max(delayMs(failures), requestedMs);
       const next = rfc3339(clock.nowMs() + waitMs);

@@ -14,9 +14,9 @@ export interface TlsUser {
 export interface WantedCertificate {
   readonly namespace: string;
   readonly secretName: string;
-  /** Sorted, each once. */
+  /** Sorted, each once, and none that a wildcard among them covers. */
   readonly hosts: readonly string[];
-  /** The hosts that are validated by DNS-01, with their providers. */
+  /** The hosts that can be validated by DNS-01, with their providers. */
   readonly byDns: ReadonlyMap<string, DnsProvider>;
   /** Who is told how it went. */
   readonly owners: readonly KubeObject[];
@@ -64,7 +64,19 @@ export function wantedCertificates(
       owners: [...(before?.owners ?? []), object],
     });
   }
+  for (const [key, certificate] of certificates) certificates.set(key, withoutCovered(certificate));
   return { certificates, problems };
+}
+
+/** Let's Encrypt refuses an order that has a wildcard and a name directly below it. */
+function withoutCovered(certificate: WantedCertificate): WantedCertificate {
+  const all = new Set(certificate.hosts);
+  const isNeeded = (host: string) => host.startsWith('*.') || !all.has(`*${host.slice(host.indexOf('.'))}`);
+  return {
+    ...certificate,
+    hosts: certificate.hosts.filter(isNeeded),
+    byDns: new Map([...certificate.byDns].filter(([host]) => isNeeded(host))),
+  };
 }
 
 /** A name with a dot, and no address. */

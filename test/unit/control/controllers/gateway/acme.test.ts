@@ -12,6 +12,8 @@ import {
   type RenewalWindow,
 } from '../../../../../src/control/controllers/gateway/acme/issuer.js';
 import { harness, type Harness } from '../harness.js';
+import { wantedCertificates } from '../../../../../src/control/controllers/gateway/acme/wanted.js';
+import type { DnsProvider } from '../../../../../src/dns-providers/settings.js';
 import { dnsNetwork } from '../../../../../src/dns-providers/network.js';
 
 const DAY_MS = 86_400_000;
@@ -96,6 +98,20 @@ describe('certificates of an ACME issuer', () => {
     assert.deepEqual(map('skein-acme-challenges')?.data ?? {}, {});
     await h.clock.advance(DAY_MS);
     assert.equal(asked.length, 1);
+  });
+
+  it('leave out the hosts that a wildcard of the same Secret covers', () => {
+    const object = { metadata: { namespace: 'ns', annotations: { 'kubernetes.io/tls-acme': 'true' } } };
+    const users = [['*.example.com'], ['www.example.com', 'example.com', 'a.b.example.com', '*.c.example.com']];
+    const provider = { purposes: ['certificates'], namespaces: ['*'], domains: ['example.com'] } as unknown as DnsProvider;
+    const { certificates } = wantedCertificates(
+      users.map((hosts) => ({ object, secretName: 'tls', hosts })),
+      () => true,
+      [provider],
+    );
+    const { hosts, byDns } = certificates.get('ns/tls') ?? assert.fail('no certificate');
+    assert.deepEqual(hosts, ['*.c.example.com', '*.example.com', 'a.b.example.com', 'example.com']);
+    assert.deepEqual([...byDns.keys()].toSorted(), hosts);
   });
 
   it('are asked for listeners of Gateways, too', async () => {
