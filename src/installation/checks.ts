@@ -4,10 +4,12 @@ import { hostname, release, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
 import type { Command } from '../host/command.js';
+import { LEAST_VERSIONS, versionProblem, type VersionedProgram } from '../host/program-versions.js';
 import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
 import { iptablesProblem, modulesPackage } from './iptables-support.js';
 import { installCommand, onEnterpriseLinux, type Distribution } from './packages.js';
+import { wireguardProblem } from './wireguard-trial.js';
 
 export interface EngineFacts {
   /** `Docker Engine` */
@@ -27,6 +29,10 @@ export interface MachineFacts extends Distribution {
   readonly freeDiskShare: number;
   /** Programs that were looked for and are not in the PATH. */
   readonly missing: readonly string[];
+  /** For each program that is installed but too old, a sentence that says so. */
+  readonly outdated?: readonly string[];
+  /** Why an installed WireGuard cannot be set up. */
+  readonly wireguardProblem?: string | undefined;
   /** Undefined for a witness, which runs no pods. */
   readonly engine: EngineFacts | undefined;
   readonly hasSystemd: boolean;
@@ -147,7 +153,18 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     ...Object.entries(USEFUL)
       .filter(([name]) => missing.includes(name))
       .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, [useful.package])),
+    ...(facts.outdated ?? []).map((text): Finding => ({ level: 'warning', text, remedy: NEWER_VERSION })),
+    ...judgeWireguard(facts),
   ];
+}
+
+const NEWER_VERSION = "install a newer one, from your distribution's backports or from the program's makers";
+
+function judgeWireguard({ wireguardProblem: problem }: MachineFacts): Finding[] {
+  if (problem === undefined) return [];
+  const text = `WireGuard cannot be set up, so pods will not reach those in other networks: ${problem}`;
+  const remedy = 'look for denials of AppArmor or SELinux in `journalctl -k`; with wireguard-go, wg must be allowed /run/wireguard/';
+  return [{ level: 'warning', text, remedy }];
 }
 
 function judgeIptables({ iptables, isEnterpriseLinux }: MachineFacts): Finding[] {
@@ -191,6 +208,15 @@ async function kernelOffersWireguard(command: Command): Promise<boolean> {
   return modules.includes('/wireguard.ko');
 }
 
+/** A program that is missing, or does not say its version, is not among them. */
+export async function outdatedPrograms(command: Command): Promise<string[]> {
+  const problems = (Object.keys(LEAST_VERSIONS) as VersionedProgram[]).map(async (program) => {
+    const result = await command.run(program, LEAST_VERSIONS[program].args).catch(() => undefined);
+    return result && versionProblem(program, result.stdout);
+  });
+  return (await Promise.all(problems)).filter((problem) => problem !== undefined);
+}
+
 export async function readMachine(
   command: Command,
   {
@@ -223,13 +249,16 @@ export async function readMachine(
   const missing = [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path));
   const needsWireguardGo =
     engine !== undefined && missing.includes('wireguard-go') && !(await kernelOffersWireguard(command));
+  const isRoot = process.getuid?.() === 0;
   return {
-    isRoot: process.getuid?.() === 0,
+    isRoot,
     hostname: hostname(),
     memoryBytes: totalmem(),
     freeDiskBytes: disk.bavail * disk.bsize,
     freeDiskShare: disk.bavail / Math.max(1, disk.blocks),
     missing: missing.filter((name) => name !== 'wireguard-go' || needsWireguardGo),
+    outdated: engine ? await outdatedPrograms(command) : [],
+    wireguardProblem: engine && isRoot ? await wireguardProblem(command) : undefined,
     engine,
     hasSystemd: existsSync('/run/systemd/system'),
     hasNetwork,

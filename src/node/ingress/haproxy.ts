@@ -8,6 +8,7 @@
 import { chmod, chown, copyFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CommandResult } from '../../host/command.js';
+import { versionProblem } from '../../host/program-versions.js';
 import type { Configuration, ProxyState } from './configuration.js';
 import { conf } from './emitter.js';
 import {
@@ -28,6 +29,9 @@ export type Checked =
   | { readonly ok: true }
   /** `owners` are the objects whose lines HAProxy named, with its message for each. */
   | { readonly ok: false; readonly reason: string; readonly owners: ReadonlyMap<string, string> };
+
+/** HAProxy is missing or too old. The message has nothing of any object in it. */
+export class UnusableHaproxyError extends HaproxyError {}
 
 const RELOAD_TIMEOUT_MS = 30_000;
 const GENERATED = /\.(?:pem|map|list|lua|cfg)$/;
@@ -55,7 +59,10 @@ export class Haproxy {
     if (this.lua === undefined) {
       await this.prepare();
       const { code, stdout, stderr } = await this.run(['-vv']);
-      if (code !== 0) throw new HaproxyError(`cannot run haproxy: ${stderr.trim()}`);
+      // A process that was killed says nothing about the installation.
+      if (code < 0) throw new HaproxyError(`cannot run haproxy: ${stderr.trim()}`);
+      const problem = code === 0 ? versionProblem('haproxy', stdout) : `cannot run haproxy: ${stderr.trim()}`;
+      if (problem !== undefined) throw new UnusableHaproxyError(problem);
       this.lua = stdout.includes('+LUA');
     }
     return this.lua;

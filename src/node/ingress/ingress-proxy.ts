@@ -13,8 +13,9 @@ import type { Client } from '../../client/client.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { Applier } from './applier.js';
 import type { HaproxyDirectories } from './haproxy-process.js';
-import { Haproxy } from './haproxy.js';
-import type { ListenPort, Problem } from './routes.js';
+import { Haproxy, UnusableHaproxyError } from './haproxy.js';
+import { ownersOf } from './rejections.js';
+import type { ListenPort, Problem, RoutingTable } from './routes.js';
 import type { ProxySettings } from './settings.js';
 import type { EndpointHosts } from '../proxy/host-endpoints.js';
 import { RoutingSources } from './sources.js';
@@ -47,6 +48,8 @@ const RESYNC_MS = 60_000;
 /** A port that another program holds may be free again soon. */
 const PORT_RETRY_MS = 5_000;
 const MAX_EVENTS_PER_OBJECT = 10;
+/** Objects that are told that this node has no usable HAProxy. */
+const MAX_TOLD_OBJECTS = 100;
 const MAX_MESSAGE_LENGTH = 1000;
 
 export class IngressProxy implements Running {
@@ -56,6 +59,7 @@ export class IngressProxy implements Running {
   private readonly haproxy: Haproxy;
   private readonly applier: Applier;
   private reported = new Set<string>();
+  private toldUnusable = new Set<string>();
   /** True until the first sync has shown otherwise: an earlier agent may have left HAProxy running. */
   private active = true;
 
@@ -101,12 +105,30 @@ export class IngressProxy implements Running {
       return undefined;
     }
     this.active = true;
+    await this.requireHaproxy(wanted);
     const ports = await this.usablePorts(wanted.ports);
     this.report([...wanted.problems, ...(await this.applier.apply({ ...wanted, ports }))]);
     const stopped = await this.haproxy.stopExcessWorkers(this.options.maxOldWorkers);
     if (stopped > 0)
       this.deps.log.warn('too many old HAProxy workers: closed the connections of the least used', { stopped });
     return { requeueAfterMs: ports.length < wanted.ports.length ? PORT_RETRY_MS : RESYNC_MS };
+  }
+
+  /** Only this node knows that its HAProxy is missing or too old, so it records these Events itself. */
+  private async requireHaproxy(wanted: RoutingTable): Promise<void> {
+    try {
+      await this.haproxy.hasLua();
+    } catch (error) {
+      if (!(error instanceof UnusableHaproxyError)) throw error;
+      const owners = ownersOf(wanted).slice(-MAX_TOLD_OBJECTS);
+      const message = `node ${this.options.nodeName} does not serve it: ${error.message}`.slice(0, MAX_MESSAGE_LENGTH);
+      for (const owner of owners.filter((one) => !this.toldUnusable.has(one))) {
+        const object = this.sources.objectOf(owner);
+        if (object) this.deps.event(object, 'ProxyUnavailable', message);
+      }
+      this.toldUnusable = new Set(owners);
+      throw error;
+    }
   }
 
   /** One port that another program holds would keep HAProxy from binding any. */

@@ -199,3 +199,31 @@ describe('Ingresses behind a proxy', function () {
     return undefined;
   });
 });
+
+describe('an HAProxy that is too old', function () {
+  this.timeout(60_000);
+
+  it('is reported on the Ingress once, and is used as soon as it has been upgraded', async function () {
+    let [isOld, asked] = [true, 0];
+    const old = { code: 0, stdout: 'HAProxy version 2.4.24-0ubuntu0.22.04.1 2023/10/31\n', stderr: '' };
+    const bench = await start({
+      command: {
+        run: (program, args, options) =>
+          isOld && args.includes('-vv') && ++asked ? Promise.resolve(old) : launchedCommand.run(program, args, options),
+      },
+    });
+    if (!bench) return this.skip();
+    try {
+      await bench.ingress('web', { host: 'web.com', service: 'a' });
+      await eventually(() => assert.ok(asked >= 3));
+      assert.deepEqual(bench.events, [
+        'web ProxyUnavailable: node n does not serve it: haproxy 2.4.24 is too old: Ingresses and Gateways need 2.6 or later',
+      ]);
+      isOld = false;
+      await eventually(async () => assert.equal(await bench.podOf('/', 'web.com'), 'a1'));
+    } finally {
+      await bench.stop();
+    }
+    return undefined;
+  });
+});

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasMemoryCgroup, judge, type MachineFacts } from '../../../src/installation/checks.js';
+import { hasMemoryCgroup, judge, outdatedPrograms, type MachineFacts } from '../../../src/installation/checks.js';
 import { commandForSudo } from '../../../src/installation/layout.js';
 import { isEnterpriseLinux } from '../../../src/installation/packages.js';
 
@@ -75,6 +75,33 @@ describe('what a machine lacks', () => {
     missing: [],
     engine: { name: 'Docker Engine', package: 'docker.io', problem: undefined },
   };
+
+  it('is a newer version of the programs that are too old', async () => {
+    const found = async (outputs: Record<string, string>) => {
+      const run = (program: string) =>
+        program in outputs ? Promise.resolve({ code: 0, stdout: outputs[program] ?? '', stderr: '' }) : Promise.reject(new Error('ENOENT'));
+      return problems({ ...fit, outdated: await outdatedPrograms({ run }) }).map(({ text }) => text);
+    };
+    assert.deepEqual(
+      await found({
+        restic: 'restic 0.12.1 compiled with go1.18.1 on linux/amd64',
+        haproxy: 'HAProxy version 2.4.24-0ubuntu0.22.04.1 2023/10/31',
+        nft: 'nftables v0.9.3 (Topsy)',
+        'ganesha.nfsd': 'NFS-Ganesha Release = V3.5',
+      }),
+      [
+        'restic 0.12.1 is too old: scheduled backups need 0.14 or later',
+        'haproxy 2.4.24 is too old: Ingresses and Gateways need 2.6 or later',
+        'nft 0.9.3 is too old: NetworkPolicies need 0.9.4 or later',
+        'ganesha.nfsd 3.5 is too old: shared volumes need 4.0 or later',
+      ],
+    );
+    assert.deepEqual(await found({ restic: 'restic 0.14.0', haproxy: 'HAProxy version 3.0.11', nft: 'nftables' }), []);
+  });
+
+  it('is a WireGuard that can be set up', () => {
+    assert.match(problems({ ...fit, wireguardProblem: 'denied' })[0]?.text ?? '', /^WireGuard cannot be set up.*denied/);
+  });
 
   it('is the memory cgroup on Raspberry Pi OS', async () => {
     const root = await mkdtemp(join(tmpdir(), 'skein-cgroup-'));

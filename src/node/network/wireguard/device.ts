@@ -5,6 +5,7 @@
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { CommandError, runOrThrow, type Command } from '../../../host/command.js';
 import type { ObservedLink } from '../model.js';
+import { WG_DIRECTORY, withKeyCopy } from './key-copy.js';
 import { parseDump, planLink, planWireguard, type ObservedDevice, type TunnelKind, type WantedDevice } from './plan.js';
 
 /** Throws for a program that was killed or timed out: taking that for a lack of WireGuard would turn encryption off. */
@@ -39,6 +40,7 @@ export class WireguardDevice {
     private readonly command: Command,
     readonly kind: TunnelKind,
     readonly name: string,
+    private readonly wgDirectory = WG_DIRECTORY,
   ) {}
 
   /** Creates the device if it is not among `links`, and reads its state. */
@@ -61,7 +63,14 @@ export class WireguardDevice {
   async configure(wanted: WantedDevice, observed: ObservedDevice): Promise<void> {
     const args = planWireguard(wanted, observed);
     if (args.length === 0) return;
-    await runOrThrow(this.command, 'wg', ['set', this.name, ...args]);
+    const set = (all: readonly string[]) => runOrThrow(this.command, 'wg', ['set', this.name, ...all]);
+    try {
+      await set(args);
+    } catch (error) {
+      if (!isRefusal(error) || observed.publicKey === wanted.publicKey) throw error;
+      const key = { keyFile: wanted.keyFile, directory: this.wgDirectory, device: this.name };
+      await withKeyCopy(key, (keyFile) => set(planWireguard({ ...wanted, keyFile }, observed)));
+    }
     await this.read();
   }
 
@@ -75,7 +84,7 @@ export class WireguardDevice {
     await this.command.run('ip', ['link', 'del', this.name]);
   }
 
-  private async create(): Promise<void> {
+  async create(): Promise<void> {
     const { command, name } = this;
     this.state = undefined;
     if (await succeeds(command, 'ip', 'link', 'add', name, 'type', 'wireguard')) return;
