@@ -7,20 +7,19 @@ import { parseYamlBody } from '../body.js';
 import { ApiError } from '../errors.js';
 import type { FieldErrors } from '../validation/field-errors.js';
 import { compileAuthenticator, type JwtAuthenticator } from './jwt-authenticator.js';
-import type { LoginSettings } from './login.js';
+import type { ConfiguredLogin } from './provider-defaults.js';
 import { configurationShape } from './configuration-shape.js';
 
 export const CONFIG_KEY = 'config.yaml';
 export const LOGIN_KEY = 'login.yaml';
 const LIMITS = { maxBytes: 256 * 1024, maxDepth: 20 };
-const DEFAULT_SCOPES = ['openid', 'email', 'profile', 'offline_access'];
 
 const loginShape = () =>
   z.strictObject({
     issuer: z.string().optional(),
     clientID: z.string().min(1),
     clientSecret: z.string().min(1).optional(),
-    scopes: z.array(z.string().regex(/^[!#-[\]-~]+$/)).default(DEFAULT_SCOPES),
+    scopes: z.array(z.string().regex(/^[!#-[\]-~]+$/)).optional(),
     parameters: z.record(z.string(), z.string()).default({}),
     redirectPort: z.int().min(1).max(65535).optional(),
   });
@@ -65,7 +64,7 @@ export function readLoginSettings(
   errors: FieldErrors,
   text: string | undefined,
   authenticators: readonly JwtAuthenticator[],
-): LoginSettings | undefined {
+): ConfiguredLogin | undefined {
   const login = text === undefined ? undefined : decode(errors, LOGIN_KEY, text, loginShape());
   if (login === undefined) return undefined;
   const at = `data[${LOGIN_KEY}]`;
@@ -75,7 +74,7 @@ export function readLoginSettings(
     errors.invalid(`${at}.issuer`, login.issuer ?? '', `must be the URL of an issuer in ${CONFIG_KEY}`);
   } else if (!issuer.audiences.includes(login.clientID)) {
     errors.invalid(`${at}.clientID`, login.clientID, "must be one of the issuer's audiences");
-  } else if (!login.scopes.includes('openid')) {
+  } else if (login.scopes && !login.scopes.includes('openid')) {
     errors.invalid(`${at}.scopes`, login.scopes, 'must include openid');
   } else return { ...login, issuer: issuer.url, certificateAuthority: issuer.certificateAuthority };
   return undefined;

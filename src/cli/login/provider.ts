@@ -2,6 +2,7 @@
 import * as oauth from 'oauth4webapi';
 import { authorizationUrl, type GrantedTokens, type LoginSettings } from '../../api/authentication/login.js';
 import { httpsFetch, isHttpsUrl, type HttpsFetch } from '../../base/https-fetch.js';
+import { isRecord } from '../../base/is-record.js';
 import { openInBrowser } from '../browser.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
@@ -131,8 +132,16 @@ export class Provider {
       throw new CliError('the identity provider has no device flow: use --flow browser');
     }
     const scope = settings.scopes.join(' ');
-    const asked = await oauth.deviceAuthorizationRequest(server, client, authentication, { scope }, options);
-    const device = await oauth.processDeviceAuthorizationResponse(server, client, asked);
+    // RFC 8628 has no PKCE, but Keycloak requires it here too of a client that must use PKCE.
+    const verifier = oauth.generateRandomCodeVerifier();
+    const challenge = {
+      code_challenge: await oauth.calculatePKCECodeChallenge(verifier),
+      code_challenge_method: 'S256',
+    };
+    const hasPkce = server.code_challenge_methods_supported?.includes('S256') === true;
+    const parameters = { scope, ...(hasPkce ? challenge : {}) };
+    const asked = await oauth.deviceAuthorizationRequest(server, client, authentication, parameters, options);
+    const device = await oauth.processDeviceAuthorizationResponse(server, client, await withVerificationUri(asked));
     const address = printable(device.verification_uri_complete ?? device.verification_uri);
     context.stderr.write(
       `Open this address on any device, and confirm the code ${printable(device.user_code)}:\n  ${address}\n`,
@@ -142,13 +151,10 @@ export class Provider {
     while (context.clock.monotonicMs() < endMs) {
       await context.clock.sleep(seconds * 1000);
       try {
-        const response = await oauth.deviceCodeGrantRequest(
-          server,
-          client,
-          authentication,
-          device.device_code,
-          options,
-        );
+        const response = await oauth.deviceCodeGrantRequest(server, client, authentication, device.device_code, {
+          ...options,
+          additionalParameters: hasPkce ? { code_verifier: verifier } : {},
+        });
         return tokensOf(await oauth.processDeviceCodeResponse(server, client, response));
       } catch (error) {
         if (isRefusal(error) && error.error === 'slow_down') seconds += POLL_SECONDS;
@@ -157,6 +163,16 @@ export class Provider {
     }
     throw new CliError('the code has expired');
   }
+}
+
+/** Google calls it `verification_url`. */
+async function withVerificationUri(response: Response): Promise<Response> {
+  const body: unknown = await response
+    .clone()
+    .json()
+    .catch(() => undefined);
+  if (!response.ok || !isRecord(body)) return response;
+  return Response.json({ verification_uri: body['verification_url'], ...body }, { status: response.status });
 }
 
 function tokensOf({ id_token: idToken, refresh_token: refreshToken }: oauth.TokenEndpointResponse): GrantedTokens {

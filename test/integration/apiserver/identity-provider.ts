@@ -1,5 +1,5 @@
 /** A real OpenID provider on loopback, at which everybody is signed in as `alice` without being asked. */
-import { generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { createHash, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, request } from 'node:https';
@@ -20,10 +20,13 @@ export class IdentityProvider {
   /** While false, connections are dropped. */
   isUp = true;
   idTokenSeconds = 3600;
+  /** Imitates Keycloak, which can require PKCE in the device flow, and Google, which answers with `verification_url`. */
+  hasDeviceQuirks = false;
   keyFetches = 0;
   refreshes = 0;
   private key = newKey();
   private keyId = 0;
+  private deviceChallenge: unknown;
   private serve: (request: IncomingMessage, response: ServerResponse) => Promise<unknown> = () => Promise.resolve();
   private close: () => void = () => undefined;
 
@@ -64,6 +67,20 @@ export class IdentityProvider {
     provider.use(async (context, next) => {
       await next();
       if (context.path === '/device/auth') Object.assign(context.body as object, { interval: 1 });
+      if (!this.hasDeviceQuirks) return;
+      const sent = (context as { oidc?: { body?: Record<string, unknown> } }).oidc?.body ?? {};
+      if (context.path === '/device/auth') {
+        this.deviceChallenge = sent['code_challenge_method'] === 'S256' && sent['code_challenge'];
+        const {
+          verification_uri: _bare,
+          verification_uri_complete: url,
+          ...rest
+        } = context.body as Record<string, unknown>;
+        context.body = { ...rest, verification_url: url };
+      }
+      const proof = createHash('sha256').update(String(sent['code_verifier'])).digest('base64url');
+      if (sent['grant_type'] === DEVICE_GRANT && proof !== this.deviceChallenge)
+        Object.assign(context, { status: 400, body: { error: 'invalid_grant', error_description: 'PKCE failed' } });
     });
     const callback = provider.callback();
     this.serve = async (incoming, response) => {

@@ -307,6 +307,14 @@ describe('OIDC sign-in', function () {
       assert.match((await kubectl('get', '--raw', '/api')).stderr, /not signed in.*run `skein login`/);
     });
 
+    it('proves its key in the device flow, and takes the address under the name that Google gives it', async () => {
+      provider.hasDeviceQuirks = true;
+      assert.match(
+        await logIn('--flow', 'device').finally(() => (provider.hasDeviceQuirks = false)),
+        /confirm the code/,
+      );
+    });
+
     it("does not overwrite another credential's entry", async () => {
       const file = join(home, 'other');
       await writeFile(file, 'users: [{name: admin, user: {token: t}}]');

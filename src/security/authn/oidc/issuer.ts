@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { createLocalJWKSet, errors, jwtVerify, type JSONWebKeySet, type JWTPayload } from 'jose';
 import type { IssuerSpec } from '../../../api/authentication/jwt-authenticator.js';
+import type { ProviderFacts } from '../../../api/authentication/provider-defaults.js';
 import type { Clock } from '../../../base/clock.js';
 import { FetchError, httpsFetch, isHttpsUrl, type HttpsFetch } from '../../../base/https-fetch.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -38,6 +39,7 @@ export interface IssuerDeps {
 export interface Endpoints {
   readonly authorization: string | undefined;
   readonly token: string | undefined;
+  readonly facts: ProviderFacts;
 }
 
 /** Keys count only for the address and the trust that they were fetched with. */
@@ -153,8 +155,10 @@ export class Issuer {
     if (keysUrl === undefined) throw new FetchError('the discovery document has no https jwks_uri');
     const { keys } = await this.document(keysUrl);
     if (!Array.isArray(keys) || !keys.every(isRecord)) throw new FetchError(`${keysUrl} is no JSON Web Key Set`);
+    const scopes = about['scopes_supported'];
+    const facts = { scopesSupported: Array.isArray(scopes) ? scopes : undefined, isEntra: 'msgraph_host' in about };
     const fetched = {
-      endpoints: { authorization: endpoint('authorization_endpoint'), token: endpoint('token_endpoint') },
+      endpoints: { authorization: endpoint('authorization_endpoint'), token: endpoint('token_endpoint'), facts },
       // Certificate chains are large and not used.
       keys: JSON.stringify({ keys: keys.map(({ x5c: _chain, ...key }) => key) }),
       isStored: false,

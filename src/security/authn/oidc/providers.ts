@@ -13,6 +13,7 @@ import {
   type GrantedTokens,
   type LoginSettings,
 } from '../../../api/authentication/login.js';
+import { withProviderDefaults, type ConfiguredLogin } from '../../../api/authentication/provider-defaults.js';
 import { ApiError } from '../../../api/errors.js';
 import type { ConfigMap } from '../../../api/types/core-v1.js';
 import { FieldErrors } from '../../../api/validation/field-errors.js';
@@ -47,7 +48,7 @@ const REFUSAL_LOG_MS = 1_000;
 export class Providers {
   private data: Readonly<Record<string, string>> = {};
   private byUrl = new Map<string, Provider>();
-  private login: LoginSettings | undefined;
+  private login: ConfiguredLogin | undefined;
   private exchanges = 0;
   private refusalLoggedMs = -Infinity;
 
@@ -85,7 +86,9 @@ export class Providers {
   async loginSettings(): Promise<LoginSettings | undefined> {
     const { login } = this;
     const endpoints = login && (await this.byUrl.get(login.issuer)?.issuer.endpoints());
-    return login && { ...login, authorizationEndpoint: endpoints?.authorization };
+    return (
+      login && { ...withProviderDefaults(login, endpoints?.facts), authorizationEndpoint: endpoints?.authorization }
+    );
   }
 
   /** Undefined when nobody signs in interactively. */

@@ -1,5 +1,6 @@
 /** Redeems the dashboard's grants at the provider: its page may talk to peers only, and many providers allow no cross-origin request. */
-import type { GrantedTokens, LoginSettings } from '../../../api/authentication/login.js';
+import type { GrantedTokens } from '../../../api/authentication/login.js';
+import type { ConfiguredLogin } from '../../../api/authentication/provider-defaults.js';
 import { ApiError, badRequest, serviceUnavailable } from '../../../api/errors.js';
 import { FetchError } from '../../../base/https-fetch.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -15,7 +16,7 @@ function parametersOf(grant: unknown): Record<string, string> {
 }
 
 /** Rejects with a 400 for what is no grant, a 401 for one that the provider refuses, and a 503 when it does not answer. */
-export async function exchange(issuer: Issuer, login: LoginSettings, grant: unknown): Promise<GrantedTokens> {
+export async function exchange(issuer: Issuer, login: ConfiguredLogin, grant: unknown): Promise<GrantedTokens> {
   const body = new URLSearchParams({ ...parametersOf(grant), client_id: login.clientID });
   if (login.clientSecret) body.set('client_secret', login.clientSecret);
   const endpoint = (await issuer.endpoints())?.token;
