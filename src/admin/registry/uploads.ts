@@ -10,12 +10,16 @@ import type { BlobStore, PartialBlob } from '../../node/images/registry/blob-sto
 const MAX_UPLOADS_PER_NAMESPACE = 32;
 const MAX_FINISHED_PER_NAMESPACE = 1000;
 const IDLE_MS = 600_000;
+/** An upload that has been idle for this long makes room for a new one. A client that is still pushing goes on sooner. */
+const ABANDONED_MS = 10_000;
 /** Shorter than the time for which the keeper leaves a blob that nothing refers to. */
 const FINISHED_MS = 3_000_000;
 
 interface Upload {
   readonly blob: PartialBlob;
   isBusy: boolean;
+  /** From when it may be discarded to make room, on the monotonic clock. */
+  abandonedMs: number;
   cancel: Cancel;
 }
 
@@ -33,11 +37,24 @@ export class Uploads {
   async begin(owner: string): Promise<string> {
     const blob = await this.deps.store.begin();
     const own = this.namespaces.get(owner) ?? { open: new Map(), finished: new Map() };
-    if (own.open.size >= MAX_UPLOADS_PER_NAMESPACE || own.finished.size >= MAX_FINISHED_PER_NAMESPACE)
+    const isFull = own.open.size >= MAX_UPLOADS_PER_NAMESPACE;
+    const abandoned = isFull ? this.longestAbandoned(own) : undefined;
+    if ((isFull && !abandoned) || own.finished.size >= MAX_FINISHED_PER_NAMESPACE)
       throw new RegistryError('TOOMANYREQUESTS', 'the namespace has too many unfinished pushes');
     const id = uuid(this.deps.random);
     this.namespaces.set(owner, own);
-    own.open.set(id, { blob, isBusy: false, cancel: this.expireLater(owner, id) });
+    own.open.set(id, {
+      blob,
+      isBusy: false,
+      abandonedMs: this.deps.clock.monotonicMs() + ABANDONED_MS,
+      cancel: this.expireLater(owner, id),
+    });
+    if (abandoned) {
+      const [oldId, old] = abandoned;
+      old.cancel();
+      own.open.delete(oldId);
+      await old.blob.discard();
+    }
     return id;
   }
 
@@ -53,7 +70,12 @@ export class Uploads {
     upload.cancel();
     upload.isBusy = true;
     try {
-      return await work(upload.blob);
+      const result = await work(upload.blob);
+      upload.abandonedMs = this.deps.clock.monotonicMs() + ABANDONED_MS;
+      return result;
+    } catch (error) {
+      upload.abandonedMs = this.deps.clock.monotonicMs();
+      throw error;
     } finally {
       upload.isBusy = false;
       if (this.namespaces.get(owner)?.open.has(id)) upload.cancel = this.expireLater(owner, id);
@@ -102,6 +124,14 @@ export class Uploads {
     for (const { open, finished } of this.namespaces.values())
       for (const { cancel } of [...open.values(), ...finished.values()]) cancel();
     this.namespaces.clear();
+  }
+
+  /** containerd neither resumes nor cancels an upload that was interrupted, so one whose last request failed counts at once. */
+  private longestAbandoned({ open }: OfNamespace): readonly [string, Upload] | undefined {
+    const nowMs = this.deps.clock.monotonicMs();
+    return [...open]
+      .filter(([, { isBusy, abandonedMs }]) => !isBusy && abandonedMs <= nowMs)
+      .toSorted(([, a], [, b]) => a.abandonedMs - b.abandonedMs)[0];
   }
 
   private expireLater(owner: string, id: string): Cancel {

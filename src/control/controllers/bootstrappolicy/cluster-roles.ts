@@ -239,7 +239,7 @@ const RULES: Readonly<Record<string, Rules>> = {
   ],
   'system:aggregate-to-edit': AGGREGATE_TO_EDIT,
   'system:aggregate-to-view': AGGREGATE_TO_VIEW,
-  'skein:image-pusher': [rule('get create', IMAGES.group, IMAGES.resource)],
+  'skein:image-pusher': [rule('get list create', IMAGES.group, IMAGES.resource)],
   'system:skein:aggregate-to-edit': BUILT_IN_EDIT,
   'system:skein:aggregate-to-view': BUILT_IN_VIEW,
 };

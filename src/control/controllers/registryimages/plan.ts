@@ -1,5 +1,5 @@
 /** Which images of the cluster's registry are in use, and which have been unused for too long. Pure. */
-import { isDigest, parseClusterImage, SHARED_NAMESPACE } from '../../../api/registry/names.js';
+import { isDigest, parseClusterImage, parseImageName, SHARED_NAMESPACE } from '../../../api/registry/names.js';
 import { recordOf, UNUSED_SINCE, type ManifestRecord } from '../../../api/registry/records.js';
 import type { ConfigMap, PodSpec } from '../../../api/types/core-v1.js';
 
@@ -30,6 +30,23 @@ function imagesOf({
   return [...all, ...volumes.map(({ image }) => image?.reference)].flatMap((image) => image ?? []);
 }
 
+/**
+ * Upstream kubelets pull from `PEER:6443`, under any name or address of a peer, and a pull secret may be for another namespace. So every
+ * other host counts: a wrong match only keeps an image.
+ */
+function usedImage(namespace: string, image: string): ReturnType<typeof parseImageName> {
+  const own = parseClusterImage(image);
+  if (own) return [namespace, SHARED_NAMESPACE].includes(own.repository.namespace) ? own : undefined;
+  const [host = '', ...path] = image.split('/');
+  return /[.:]/.test(host) || host === 'localhost' ? parseImageName(path.join('/')) : undefined;
+}
+
+/** The image that a signature or an attestation is about, by the tags of cosign and of the OCI referrers schema. */
+function subjectOf(tag: string): string | undefined {
+  const hex = /^sha256-([0-9a-f]{64})(?:\.[a-z]+)?$/.exec(tag)?.[1];
+  return hex && `sha256:${hex}`;
+}
+
 /** `taggedMs` is how long an unused image with a tag is kept. */
 export function planCollection(
   maps: readonly ConfigMap[],
@@ -48,16 +65,18 @@ export function planCollection(
       manifests.set(keyOf(record.repository.path, record.digest), { map, record, tags: [] });
   }
   const orphanedTags: ConfigMap[] = [];
+  const used = new Set<string>();
   for (const map of maps) {
     const record = recordOf(map);
     if (record?.kind !== 'tag') continue;
     targets.set(keyOf(record.repository.path, record.tag), record.digest);
     (manifests.get(keyOf(record.repository.path, record.digest))?.tags ?? orphanedTags).push(map);
+    const subject = subjectOf(record.tag);
+    if (subject && subject !== record.digest && manifests.has(keyOf(record.repository.path, subject)))
+      used.add(keyOf(record.repository.path, record.digest));
   }
-  const used = new Set<string>();
   for (const { namespace, spec } of workloads) {
-    for (const { repository, reference } of imagesOf(spec).flatMap((image) => parseClusterImage(image) ?? [])) {
-      if (repository.namespace !== namespace && repository.namespace !== SHARED_NAMESPACE) continue;
+    for (const { repository, reference } of imagesOf(spec).flatMap((image) => usedImage(namespace, image) ?? [])) {
       used.add(
         keyOf(
           repository.path,

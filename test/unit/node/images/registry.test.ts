@@ -196,6 +196,31 @@ describe("the cluster's registry", () => {
       return { ...deps, client, push };
     }
 
+    it('makes room by discarding interrupted and idle uploads, but none that is under way', async () => {
+      const uploads = new Uploads({ clock, random, store: peer().store });
+      const ids: string[] = [];
+      for (let i = 0; i < 32; i++) ids.push(await uploads.begin('one'));
+      const [busy = '', broken = '', idle = ''] = ids;
+      const append = (id: string, source: Readable) =>
+        uploads.use('one', id, (blob) => blob.append(source, () => undefined));
+      const [slow, cut] = [new PassThrough(), new PassThrough()];
+      const [writing, interrupted] = [append(busy, slow), append(broken, cut)];
+      await assert.rejects(uploads.begin('one'), { code: 'TOOMANYREQUESTS' });
+      cut.on('error', () => undefined).destroy(new Error('aborted'));
+      await assert.rejects(interrupted);
+      await uploads.begin('one');
+      await assert.rejects(append(broken, streamOf('x')), { code: 'BLOB_UPLOAD_UNKNOWN' });
+      await assert.rejects(uploads.begin('one'), { code: 'TOOMANYREQUESTS' });
+      await clock.advance(10_000);
+      await uploads.begin('one');
+      await assert.rejects(append(idle, streamOf('x')), { code: 'BLOB_UPLOAD_UNKNOWN' });
+      slow.end('layer');
+      await writing;
+      await uploads.end('one', busy, LAYER.digest);
+      assert.equal(uploads.sizeOf('one', LAYER.digest), LAYER.size);
+      uploads.stop();
+    });
+
     it('hides it from a later namespace of the same name', async () => {
       const { client } = await pushed();
       const later = new MemoryClient({ clock, random });

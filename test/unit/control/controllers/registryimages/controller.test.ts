@@ -56,4 +56,17 @@ describe("collection in the cluster's registry", () => {
     await h.clock.advance(3.5 * DAY_MS);
     assert.deepEqual(left(), []);
   });
+
+  it("keeps an image that is named by a peer's address, and its signature for as long as the image", async () => {
+    const signature = `sha256-${'1'.repeat(64)}.sig`;
+    for (const record of [manifest('1'), tag('used', '1'), manifest('2'), tag(signature, '2')])
+      await h.client.create(CONFIGMAPS, toConfigMap(record, 'uid'));
+    await h.client.create(REPLICASETS, replicaSet(0, { template: template('192.0.2.1:6443/ns/web:used') }));
+    await h.run(registryImagesController(h, 2));
+    await h.clock.advance(3 * DAY_MS);
+    assert.deepEqual(left(), ['1', '2', signature, 'used']);
+    await h.client.delete(REPLICASETS, 'ns', 'web');
+    await h.clock.advance(6 * DAY_MS);
+    assert.deepEqual(left(), []);
+  });
 });
