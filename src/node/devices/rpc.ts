@@ -1,9 +1,11 @@
 /** gRPC over Unix sockets of this machine. The library is loaded with the first call or connection. */
 import { createRequire } from 'node:module';
 import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import type * as Grpc from '@grpc/grpc-js';
 import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
+import { authorityRepair } from './authority-repair.js';
 import { messages, type Method } from './protocol.js';
 
 let library: typeof Grpc | undefined;
@@ -119,7 +121,15 @@ export class RpcServer {
 
   accept(socket: Socket): void {
     this.injector ??= this.server.createConnectionInjector(grpc().ServerCredentials.createInsecure());
-    this.injector.injectConnection(socket);
+    const repaired = socket.pipe(authorityRepair());
+    const connection = Duplex.from({ readable: repaired, writable: socket });
+    for (const side of [socket, repaired, connection]) {
+      // A client that goes away is no failure of the server.
+      side.on('error', () => side.destroy());
+    }
+    socket.once('close', () => connection.destroy());
+    connection.once('close', () => socket.destroy());
+    this.injector.injectConnection(connection);
   }
 
   close(): void {
