@@ -75,13 +75,24 @@ async function dataOf(client: Client, { namespace, name }: { namespace: string; 
   }
 }
 
+/**
+ * With `manage_etc_hosts`, cloud-init writes the file anew from its template at every boot. Without these lines the kubelet could not
+ * reach the API to start the pod that puts them back.
+ */
+export const hostsCommands = (addresses: readonly string[]): string =>
+  [
+    `printf '%s ${API_HOST_NAME} # skein\\n' ${addresses.join(' ')} >>/etc/hosts\n`,
+    "if grep -qs manage_etc_hosts /etc/hosts; then echo 'cloud-init rewrites /etc/hosts: changing its templates too' >&2; ",
+    "grep '# skein$' /etc/hosts | tee -a /etc/cloud/templates/hosts.*.tmpl >/dev/null; fi\n",
+  ].join('');
+
 function joinCommands(token: string, caPem: string, network: Readonly<Record<string, string>>): string {
   // The output is pasted into a root shell, so only addresses and numbers are taken from the cluster.
   const addresses = (network['api-addresses'] ?? '').split('\n').filter((line) => parseIp(line) !== undefined);
   const key = new X509Certificate(caPem).publicKey.export({ type: 'spki', format: 'der' });
   const hash = createHash('sha256').update(key).digest('hex');
   return [
-    `printf '%s ${API_HOST_NAME} # skein\\n' ${addresses.join(' ')} >>/etc/hosts\n`,
+    hostsCommands(addresses),
     `kubeadm join ${API_HOST_NAME}:${Number(network['api-port'])} --token ${token} --discovery-token-ca-cert-hash sha256:${hash}\n`,
   ].join('');
 }
