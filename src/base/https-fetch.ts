@@ -36,7 +36,10 @@ export function httpsFetch(clock: Clock, { ca, timeoutMs, maxBytes }: HttpsFetch
       const bytes = await readAtMost(answer, maxBytes);
       return new Response(bytes.length === 0 ? null : bytes, {
         status: answer.statusCode ?? 502,
-        headers: { 'content-type': answer.headers['content-type'] ?? '', 'retry-after': answer.headers['retry-after'] ?? '' },
+        headers: {
+          'content-type': answer.headers['content-type'] ?? '',
+          'retry-after': answer.headers['retry-after'] ?? '',
+        },
       });
     } catch (cause) {
       const why = deadline.signal.aborted ? `no answer in ${timeoutMs / 1000} s` : (cause as Error).message;

@@ -163,7 +163,8 @@ const NEWER_VERSION = "install a newer one, from your distribution's backports o
 function judgeWireguard({ wireguardProblem: problem }: MachineFacts): Finding[] {
   if (problem === undefined) return [];
   const text = `WireGuard cannot be set up, so pods will not reach those in other networks: ${problem}`;
-  const remedy = 'look for denials of AppArmor or SELinux in `journalctl -k`; with wireguard-go, wg must be allowed /run/wireguard/';
+  const remedy =
+    'look for denials of AppArmor or SELinux in `journalctl -k`; with wireguard-go, wg must be allowed /run/wireguard/';
   return [{ level: 'warning', text, remedy }];
 }
 

@@ -39,9 +39,13 @@ export async function startCloudflareApi(directory: string, zone: string, initia
     const answer = async () => {
       if (request.headers.authorization !== 'Bearer token') throw new Error('Authentication error');
       const call = `${request.method} ${pathname}`;
-      if (call === 'GET /v4/zones') return searchParams.get('name') === zone ? [{ id: 'z1', name: domainToUnicode(zone) }] : [];
+      if (call === 'GET /v4/zones')
+        return searchParams.get('name') === zone ? [{ id: 'z1', name: domainToUnicode(zone) }] : [];
       if (call === 'GET /v4/zones/z1/dns_records')
-        return records.filter(({ name }) => name === (searchParams.get('name.exact') ?? name)).slice(0, Number(searchParams.get('per_page'))).map(shown);
+        return records
+          .filter(({ name }) => name === (searchParams.get('name.exact') ?? name))
+          .slice(0, Number(searchParams.get('per_page')))
+          .map(shown);
       if (call === 'POST /v4/zones/z1/dns_records/batch')
         return batch((await json(request)) as Parameters<typeof batch>[0]);
       throw new Error('No route for that URI');

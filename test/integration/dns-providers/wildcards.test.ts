@@ -18,7 +18,10 @@ describe('a DNS-01 challenge below a wildcard record', function () {
 
   before(async () => {
     const records = ['* A 192.0.2.1', '* AAAA 2001:db8::1', 'own A 192.0.2.1', '*.own A 192.0.2.1'];
-    names = await startNameServer({ zone: 'example.com', records: [...records, '*.lan A 10.0.0.1', '*.cdn CNAME own'] });
+    names = await startNameServer({
+      zone: 'example.com',
+      records: [...records, '*.lan A 10.0.0.1', '*.cdn CNAME own'],
+    });
     provider = readProviders([providerSecret(names.secretData('*'))]).valid[0] ?? assert.fail('no provider');
   });
   after(() => names?.stop());

@@ -171,7 +171,11 @@ describe('a zone at Cloudflare', function () {
     };
     assert.deepEqual(await round(api), ['changed', 24]);
     assert.deepEqual(await round(api), ['unchanged', 4]);
-    const filler = Array.from({ length: 3_000 }, (_, i) => ({ name: `f${i}.example.com`, type: 'A', content: '192.0.2.9' }));
+    const filler = Array.from({ length: 3_000 }, (_, i) => ({
+      name: `f${i}.example.com`,
+      type: 'A',
+      content: '192.0.2.9',
+    }));
     const large = await startCloudflareApi(directory, 'example.com', filler);
     try {
       assert.deepEqual(await round(large), ['changed', 62]);

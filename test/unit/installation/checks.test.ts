@@ -79,7 +79,9 @@ describe('what a machine lacks', () => {
   it('is a newer version of the programs that are too old', async () => {
     const found = async (outputs: Record<string, string>) => {
       const run = (program: string) =>
-        program in outputs ? Promise.resolve({ code: 0, stdout: outputs[program] ?? '', stderr: '' }) : Promise.reject(new Error('ENOENT'));
+        program in outputs
+          ? Promise.resolve({ code: 0, stdout: outputs[program] ?? '', stderr: '' })
+          : Promise.reject(new Error('ENOENT'));
       return problems({ ...fit, outdated: await outdatedPrograms({ run }) }).map(({ text }) => text);
     };
     assert.deepEqual(
@@ -100,7 +102,10 @@ describe('what a machine lacks', () => {
   });
 
   it('is a WireGuard that can be set up', () => {
-    assert.match(problems({ ...fit, wireguardProblem: 'denied' })[0]?.text ?? '', /^WireGuard cannot be set up.*denied/);
+    assert.match(
+      problems({ ...fit, wireguardProblem: 'denied' })[0]?.text ?? '',
+      /^WireGuard cannot be set up.*denied/,
+    );
   });
 
   it('is the memory cgroup on Raspberry Pi OS', async () => {

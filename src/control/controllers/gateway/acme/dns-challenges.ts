@@ -12,7 +12,9 @@ const PROPAGATION_MS = 180_000;
 /** The same, while no name server can be asked: long enough for most providers to publish a record. */
 const UNCHECKED_MS = 30_000;
 const POLL_MS = 1_000;
-const PRIVATE = ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map(requireNetwork);
+const PRIVATE = ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map(
+  requireNetwork,
+);
 
 function mayBePublic({ value }: Answer): boolean {
   const address = parseAddress(value);
@@ -65,9 +67,14 @@ export function dnsChallenges(
     const copies = await planCopies(zone, provider, record);
     if (copies.length > 0) {
       // A key that may write only challenges must still get its certificate.
-      await zone.apply(copies).catch((error: unknown) =>
-        log.warn('could not copy a wildcard record: the host does not resolve during its DNS-01 challenge', { host, error: errorText(error) }),
-      );
+      await zone
+        .apply(copies)
+        .catch((error: unknown) =>
+          log.warn('could not copy a wildcard record: the host does not resolve during its DNS-01 challenge', {
+            host,
+            error: errorText(error),
+          }),
+        );
     }
     await zone.apply([{ action: 'add', name, type: 'TXT', values }]);
   }

@@ -103,7 +103,11 @@ describe('certificates of an ACME issuer', () => {
   it('leave out the hosts that a wildcard of the same Secret covers', () => {
     const object = { metadata: { namespace: 'ns', annotations: { 'kubernetes.io/tls-acme': 'true' } } };
     const users = [['*.example.com'], ['www.example.com', 'example.com', 'a.b.example.com', '*.c.example.com']];
-    const provider = { purposes: ['certificates'], namespaces: ['*'], domains: ['example.com'] } as unknown as DnsProvider;
+    const provider = {
+      purposes: ['certificates'],
+      namespaces: ['*'],
+      domains: ['example.com'],
+    } as unknown as DnsProvider;
     const { certificates } = wantedCertificates(
       users.map((hosts) => ({ object, secretName: 'tls', hosts })),
       () => true,

@@ -16,7 +16,12 @@ async function publish(answerAt: (seconds: number) => boolean | Error) {
     warn: (text: string, fields?: { error?: unknown }) => warnings.push(fields?.error ?? text),
   };
   const network: DnsNetwork = {
-    zone: () => Promise.resolve({ read: () => Promise.resolve([]), wildcardFor: () => Promise.resolve([]), apply: () => Promise.resolve() }),
+    zone: () =>
+      Promise.resolve({
+        read: () => Promise.resolve([]),
+        wildcardFor: () => Promise.resolve([]),
+        apply: () => Promise.resolve(),
+      }),
     isPublished() {
       const answer = answerAt(seconds());
       return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
