@@ -271,6 +271,7 @@ async function assemble(
     sites,
     peerServers,
     isCurrent,
+    registeredPeers: () => replica.registry?.peers.map(({ name }) => name),
     registry: images,
     handlers: [images.blobHandler, backups.handler],
     access: api,

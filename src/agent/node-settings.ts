@@ -25,6 +25,8 @@ export interface NodeSettings {
   readonly sites: Pick<Sites, 'addresses' | 'servers' | 'forNode'>;
   /** The other live peers, each with the `host:port` that its kubelet announces. */
   readonly peerServers: () => readonly { readonly name: string; readonly server: string }[];
+  /** The names of the registered peers. A worker does not know them. */
+  readonly registeredPeers?: () => readonly string[] | undefined;
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
   readonly registry: { readonly images: ClusterImages };

@@ -32,7 +32,7 @@ import { lazyHandler } from './lazy-handler.js';
 import { createPodManagement } from './pod-management.js';
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
-  const { config, nodeName } = settings;
+  const { config, nodeName, registeredPeers = () => undefined } = settings;
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
   const nodes = new Informer<Node>(deps, NODES);
@@ -53,7 +53,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   // Inside: the permit is checked after all waiting for policies.
   const fence = createFence({ ...deps, runtime: engine, hasPods }, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(fence.runtime, policies) : fence.runtime;
-  const volumes = createNodeVolumes({ ...deps, nodes, servers }, { ...config, nodeName });
+  const volumes = createNodeVolumes({ ...deps, nodes, servers, registeredPeers }, { ...config, nodeName });
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
     { nodes, runtime, volumes: { claims: fence.excusing(volumes.claims) }, networking, facts, onStatusChange },

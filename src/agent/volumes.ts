@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { launchedCommand } from '../host/launcher.js';
+import { readMachineInstance } from '../host/machine-instance.js';
 import type { Service } from '../base/lifecycle.js';
 import { LINKED_VOLUMES_PATH } from '../api/federation/node-paths.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
@@ -55,6 +56,7 @@ export interface NodeVolumesDeps extends NodeDeps {
   /** All nodes; started by the caller. */
   readonly nodes: Informer<Node>;
   readonly servers: Pick<NodeServers, 'kubelet'>;
+  readonly registeredPeers: () => readonly string[] | undefined;
 }
 
 export interface NodeVolumesSettings {
@@ -96,7 +98,11 @@ export function createNodeVolumes(
     if (!csi) return undefined;
     return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
   };
-  const replicated = new ReplicatedVolumes({ ...known, request: nodeRequest(deps), sharedWriters }, nodeName, dataDir);
+  const replicated = new ReplicatedVolumes(
+    { ...known, request: nodeRequest(deps), sharedWriters, instance: readMachineInstance() },
+    nodeName,
+    dataDir,
+  );
   const nfs = lazyNfsSharing(
     { ...known, request: nodeRequest(deps), replicated, leasesSynced: replicated.leasesSynced, clientOf },
     nodeName,
@@ -156,7 +162,10 @@ export function createNodeVolumes(
     unpacked: (volume) => replicated.unpacked(volume),
     loaded: (volume) => replicated.loaded(volume),
   });
-  const usage = new VolumeUsage({ ...known, has, otherUse: (volume) => csi.use(volume) }, nodeName);
+  const usage = new VolumeUsage(
+    { ...known, has, isFenced: (volume) => replicated.isFenced(volume), otherUse: (volume) => csi.use(volume) },
+    nodeName,
+  );
   const stateOf = async (volume: string) => {
     if (!(await has(volume))) return 'absent';
     if (!(await volumesInUse(dataDir)).has(volume)) return 'idle';

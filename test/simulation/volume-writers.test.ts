@@ -11,6 +11,7 @@ import { Informer } from '../../src/client/informer.js';
 import { LEASE_NAMESPACE } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { WriteLeases } from '../../src/node/volumes/replicated/write-leases.js';
+import { memoryReceipts } from '../../src/testing/sim-receipts.js';
 import { WholeCluster } from '../../src/testing/sim-agent.js';
 import type { Life, SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
 
@@ -30,6 +31,7 @@ class Holder {
   wants = false;
   leases: WriteLeases | undefined;
   private untilMs = Infinity;
+  private readonly receipts = memoryReceipts();
 
   constructor(
     private readonly sim: SimCluster,
@@ -53,6 +55,12 @@ class Holder {
         leases,
         local: () => Promise.resolve({ hasVolume: this.hasVolume, snapshots: this.snapshots }),
         isGone: () => false,
+        instance: { id: this.peer.id, uptimeMs: () => 0 },
+        receipts: this.receipts,
+        saveLineage: () => Promise.resolve(),
+        isInEveryMajority: () => false,
+        isRemoved: () => false,
+        onFenced: () => undefined,
         ownerOf: () => undefined,
         discard: async () => {
           await clock.sleep(50);
@@ -140,6 +148,9 @@ describe('a volume that one machine at a time may write to', function () {
       let most = 0;
       const served = new Set<string>();
       sim.every(10, () => {
+        // Copying is not the subject here: every machine has a snapshot of every term at once.
+        const term = Math.max(...all.map(({ leases }) => leases?.holding().get(VOLUME) ?? 0));
+        for (const one of all) if (term > (one.snapshots[0]?.term ?? 0)) one.snapshots = [{ term, count: 1 }];
         const writing = all.filter(({ writes }) => writes);
         most = Math.max(most, writing.length);
         for (const { peer } of writing) served.add(peer.id);

@@ -23,6 +23,8 @@ export interface VolumeUsageDeps {
   readonly pool: Pick<VolumePool, 'use' | 'checkQuotas'>;
   /** Whether this machine has the volume itself, not what it kept from before another took it. */
   readonly has: (volume: string) => Promise<boolean>;
+  /** Whether the volume is read-only because this node has lost the right to write to it. */
+  readonly isFenced?: (volume: string) => Promise<boolean>;
   readonly events: EventRecorder;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly volumes: Lister<PersistentVolume>;
@@ -129,7 +131,7 @@ export class VolumeUsage implements Service {
     const was = (wanted: string) => present.find(({ type }) => type === wanted);
     const texts = {
       [NEARLY_FULL]: this.fullText(use, was(NEARLY_FULL) !== undefined),
-      [READ_ONLY]: this.frozenText(use),
+      [READ_ONLY]: await this.frozenText(claim, use),
     };
     const entries = Object.entries(texts);
     if (entries.every(([type, text]) => (text === undefined) === (was(type) === undefined))) return;
@@ -157,8 +159,9 @@ export class VolumeUsage implements Service {
     return isDisk ? `${text}: the disk for volumes of node ${this.nodeName} is nearly full` : text;
   }
 
-  private frozenText({ isReadOnly }: VolumeUse): string | undefined {
-    return isReadOnly
+  private async frozenText({ spec }: PersistentVolumeClaim, { isReadOnly }: VolumeUse): Promise<string | undefined> {
+    // The Event VolumeFenced has the cause then.
+    return isReadOnly && !(await this.deps.isFenced?.(spec?.volumeName ?? ''))
       ? `the volume is read-only: check the kernel log for disk errors on node ${this.nodeName}`
       : undefined;
   }

@@ -29,6 +29,8 @@ import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { transferHandler, type NodeRequest } from '../../../src/node/volumes/replicated/transfer.js';
 import { recordUse } from '../../../src/node/volumes/replicated/volume-users.js';
 import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js';
+import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
+import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { harness } from '../../unit/control/controllers/harness.js';
@@ -44,6 +46,8 @@ export class Site {
   readonly clock = new ManualClock();
   readonly client = new MemoryClient({ clock: this.clock, random: seededRandom(1) });
   readonly ports = new Map<string, number>();
+  /** How often each machine was rebooted. */
+  readonly boots = new Map<string, number>();
   /** Asked before and after each program and each write but renewals, until it has killed an agent. */
   killsAt: ((step: string) => boolean) | undefined;
   /** Programs and requests under way: the clock waits for them, so a slow disk costs nobody a Lease. */
@@ -144,10 +148,12 @@ async function createAgent(site: Site, node: string, root: string) {
     return mortal(isRenewal ? undefined : `${verb} leases: ${holder ? 'take' : 'give back'}`, write);
   });
   const h = harness(1, client, site.clock);
+  const pool = poolAt(root, command);
   const deps = {
     ...h,
     command,
-    pool: poolAt(root, command),
+    pool,
+    trash: new Trash({ ...h, disk: new PoolTrashDisk(command, pool) }),
     events: h.events('kubelet'),
     nodes: h.informers.of<Node>(NODES),
     volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
@@ -158,6 +164,8 @@ async function createAgent(site: Site, node: string, root: string) {
       claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
       contents: h.informers.of(VOLUMESNAPSHOTCONTENTS),
       request: site.request,
+      instance: { id: `${node}-${site.boots.get(node) ?? 0}`, uptimeMs: () => 0 },
+      registeredPeers: () => undefined,
       sharedWriters: () => Promise.resolve(undefined),
     },
     node,
@@ -181,7 +189,14 @@ async function createAgent(site: Site, node: string, root: string) {
   const server = createServer((...both) => void (transfers(...both) || archives(...both))).listen(0, '127.0.0.1');
   await once(server, 'listening');
   site.ports.set(node, (server.address() as AddressInfo).port);
-  return { volumes, pool: deps.pool, kill, isDead: () => stopped !== undefined, start: () => h.run(...services) };
+  return {
+    volumes,
+    pool: deps.pool,
+    trash: deps.trash,
+    kill,
+    isDead: () => stopped !== undefined,
+    start: () => h.run(...services),
+  };
 }
 
 export class Machine {
@@ -226,6 +241,25 @@ export class Machine {
     await this.site.idle();
     await this.remove('volumes');
     await this.revive();
+  }
+
+  /** Switches the machine off, saves its disk or puts the saved one back, and boots it. */
+  async reboot(image?: 'save' | 'restore'): Promise<void> {
+    await this.agent.kill();
+    await this.site.idle();
+    await unmountBelow(this.root);
+    const [disk, saved] = [join(this.root, 'volumes'), join(this.root, 'image')];
+    if (image === 'restore') await rm(disk, { recursive: true });
+    if (image) execFileSync('cp', ['-a', '--sparse=always', ...(image === 'save' ? [disk, saved] : [saved, disk])]);
+    this.site.boots.set(this.name, (this.site.boots.get(this.name) ?? 0) + 1);
+    this.isOff = false;
+    await this.revive();
+  }
+
+  /** The reason and the rows of each entry. */
+  async trashed(): Promise<string[]> {
+    const entries = await this.agent.trash.list();
+    return Promise.all(entries.map(async ({ id, reason }) => `${reason}: ${await this.read(`.trash-${id}`)}`));
   }
 
   async remove(part = ''): Promise<void> {

@@ -112,6 +112,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await givenBack();
       await b.volumes.leases.acquire('data');
       assert.equal(await b.read(), 'loaded');
+      assert.deepEqual(await b.trashed(), ['DivergedCopy: from before']);
     });
   }
 
@@ -280,6 +281,38 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await a.load('loaded'), 204);
     await b.startPod();
     assert.equal(await b.read(), 'loaded');
+  });
+
+  it('goes on from its copy when the disk of its last holder is rolled back', async () => {
+    await inUse();
+    await a.reboot('save');
+    await a.startPod();
+    await a.write('newer');
+    await a.endPod();
+    await givenBack();
+    await a.reboot('restore');
+    await a.startPod();
+    assert.equal(await a.read(), 'newer');
+    await a.endPod();
+    await givenBack();
+    await b.startPod();
+    assert.deepEqual([await b.read(), await b.trashed()], ['newer', []]);
+  });
+
+  it('puts what a failover left behind into the trash, and nothing after a planned move', async () => {
+    await inUse();
+    await a.write('never copied');
+    await a.powerOff();
+    await a.endPod();
+    await b.startPod();
+    await a.reboot();
+    await site.until('a has a copy again', async () => (await a.volumes.list('data')).some(({ term }) => term > 3));
+    assert.deepEqual(await a.trashed(), ['StaleWriter: never copied']);
+    await b.write('later');
+    await b.endPod();
+    await a.startPod();
+    await site.until('b has only a copy', async () => (await b.subvolumes()).length === 0);
+    assert.deepEqual([await a.read(), await b.trashed()], ['later', []]);
   });
 
   it('gets a copy, and its snapshots, on another machine when one is lost', async () => {

@@ -83,7 +83,7 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     const agent = harness(1, client, h.clock);
     const servers = { kubelet: () => assert.fail('nothing goes from node to node') };
     const { claims, services } = createNodeVolumes(
-      { ...agent, nodes: agent.informers.of(NODES), servers },
+      { ...agent, nodes: agent.informers.of(NODES), servers, registeredPeers: () => undefined },
       { nodeName, dataDir, kubeletDir, volumeGigabytes: 0 },
     );
     cleanUps.push(

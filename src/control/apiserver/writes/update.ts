@@ -187,6 +187,10 @@ export function updateObject(context: WriteContext): Outcome {
   const present = transaction.get(keyOf(info, request.namespace, request.name));
   if (present === undefined) {
     if (request.subresource !== '' || !creatableOnUpdate(info)) throw notFound(info, request.name);
+    // The uid of an update is a precondition, which an object that was deleted meanwhile fails.
+    const { uid, resourceVersion } = decoded.metadata;
+    if (uid && resourceVersion)
+      throw conflict(info, request.name, `Precondition failed: UID in precondition: ${uid}, UID in object meta: `);
     return { code: 201, body: storeNew(context, decoded) };
   }
   return replaceThroughView(context, decoded, present);

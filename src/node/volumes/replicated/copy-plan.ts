@@ -31,12 +31,15 @@ export function planCopies(
     self,
     copies,
     refusals,
+    isUrgent = false,
     isAllowed = () => true,
   }: {
     readonly homes: readonly string[];
     readonly self: string;
     readonly copies: number;
     readonly refusals: Refusals;
+    /** No copy could take over, as after a failover: a machine that is away is not waited for. */
+    readonly isUrgent?: boolean;
     /** Whether a node may get a new copy. */
     readonly isAllowed?: (node: Node) => boolean;
   },
@@ -48,7 +51,10 @@ export function planCopies(
   const others = homes.filter((home) => home !== self && byName.has(home) && takesVolumeCopies(byName.get(home)));
   const living = others.filter((home) => isReady(byName.get(home)));
   const givenUp = others.filter(
-    (home) => refusals.lasting.includes(home) || isNotReadyFor(byName.get(home), REPLACE_MS, nowMs),
+    (home) =>
+      refusals.lasting.includes(home) ||
+      isNotReadyFor(byName.get(home), REPLACE_MS, nowMs) ||
+      (isUrgent && (!living.includes(home) || refusals.all.includes(home))),
   );
   const kept = others.filter((home) => !givenUp.includes(home));
   const free = nodes

@@ -8,8 +8,8 @@ import type { CopyTracker } from './copy-tracker.js';
 import { isNotReadyFor } from './copy-plan.js';
 import { TRANSFER_MS } from './pace.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
-import type { Snapshots } from './snapshots.js';
-import { isNoRoom, listAt, sendTo, type NodeRequest } from './transfer.js';
+import type { SnapshotStore } from './replica-disk.js';
+import { isNoRoom, type CopyTransport } from './transfer.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface CopySenderDeps {
@@ -17,8 +17,8 @@ export interface CopySenderDeps {
   readonly log: Logger;
   readonly nodes: Lister<Node>;
   readonly leases: Pick<WriteLeases, 'surpass'>;
-  readonly snapshots: () => Promise<Snapshots>;
-  readonly request: NodeRequest;
+  readonly snapshots: () => Promise<SnapshotStore>;
+  readonly transport: CopyTransport;
 }
 
 interface Shipment {
@@ -112,11 +112,11 @@ export class CopySender {
   }
 
   private async sendOne(sending: Sending, isNew: boolean, isCopy: boolean): Promise<number> {
-    const { request, log, leases } = this.deps;
+    const { transport, log, leases } = this.deps;
     const { volume, number, target, abort } = sending;
     const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(TRANSFER_MS)]);
     const snapshots = await this.deps.snapshots();
-    const there = await listAt(request, target, volume, signal);
+    const there = await transport.list(target, volume, signal);
     const newest = newestOf(there);
     if (newest && compareNumbers(newest, number) === 0 && !isNew) return 0;
     if (newest && compareNumbers(newest, number) >= 0) {
@@ -126,7 +126,7 @@ export class CopySender {
     }
     sending.base = commonNumber(await snapshots.list(volume), there);
     const send = async (from: SnapshotNumber | undefined) =>
-      sendTo(request, target, volume, number, await snapshots.send(volume, number, from, signal), signal);
+      transport.send(target, volume, number, await snapshots.send(volume, number, from, signal), signal);
     try {
       return await send(sending.base);
     } catch (error) {

@@ -45,14 +45,14 @@ export class VolumeGuard {
     this.directory = join(dataDir, 'volumes', 'guard');
   }
 
-  /** Whoever writes to the volume is killed in `ms`, unless this is called again. */
+  /** Whoever writes to the volume is killed in `ms`, unless this is called again. `Infinity` removes the deadline. */
   async hold(volume: string, ms: number): Promise<void> {
     checkVolumeName(volume);
     const untilMs = this.deps.monotonicMs() + ms;
     const noted = await this.turns.take(volume, () => this.noteDeadline(volume, untilMs));
     if (!noted) return;
     const { writers, subvolume } = noted;
-    this.start();
+    if (ms !== Infinity) this.start();
     if (subvolume === undefined) await this.thaw(volume, writers);
     else if (await refusesWrites(subvolume)) await this.freeze(subvolume, false);
   }
@@ -65,6 +65,7 @@ export class VolumeGuard {
     const ms = untilMs - this.deps.monotonicMs();
     const file = join(this.directory, `${volume}.hold`);
     const subvolume = await this.deps.subvolumeOf(volume);
+    if (ms === Infinity) return rm(file, { force: true }).then(() => ({ writers, subvolume }));
     await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
     await rename(`${file}.new`, file);
     return { writers, subvolume };

@@ -11,9 +11,14 @@
  * | from {@link TAKE_MS} on, after they saw it | – | may take the volume |
  *
  * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops first.
+ *
+ * The holder is one boot of a machine, and its data must be as new as the Lease says. ADR 48 has the whole protocol.
  */
+import type { OwnerReference } from '../../../api/object.js';
+import { LAST_HOLDER, lastHolderOf } from '../../../api/storage/current-copies.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import { compareNumbers, newestOf, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { headOf, isOfOtherTerm, lineageText, parseLineage, positionOf, type Lineage } from './lineage.js';
+import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export const LEASE_NAMESPACE = 'kube-system';
 const PREFIX = 'volume-';
@@ -21,75 +26,209 @@ export const RENEW_MS = 2_000;
 export const STOP_MS = 8_000;
 export const TAKE_MS = 12_000;
 
-/** Who had the volume when it was given back, and the snapshot that has all of it. */
-export const LAST_HOLDER = 'volumes.skein.dev/last-holder';
+/** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
-/** While it is held: the oldest snapshot from which another machine may go on. Whatever is newer than that goes when one does. */
+/** While it is held: the oldest snapshot from which another machine may go on. Whatever is newer than that goes to the trash when one does. */
 export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
+/** The lineage of the holder's data. A snapshot is recorded here before it leaves the machine. */
+export const LINEAGE = 'volumes.skein.dev/lineage';
+/** `<instance> <renewTime>`. Older releases keep annotations as they are, so it counts only beside that `renewTime`. */
+export const INSTANCE = 'volumes.skein.dev/instance';
+/**
+ * The holder does not stop when it cannot renew, so nobody may take the volume. The value stands in for {@link LEAST_SNAPSHOT}, which then
+ * names a snapshot that nobody has: that keeps older releases away too.
+ */
+export const UNFENCED = 'volumes.skein.dev/unfenced';
+/** The volume was given back because its pool failed, and the last holder has writes that {@link FINAL_SNAPSHOT} lacks. */
+export const INCOMPLETE = 'volumes.skein.dev/incomplete';
 
+export { LAST_HOLDER, lastHolderOf };
 export { writeLeaseName as leaseNameOf } from '../../../api/storage/claims.js';
 export const volumeOfLease = (name: string): string | undefined =>
   name.startsWith(PREFIX) ? name.slice(PREFIX.length) : undefined;
 
-/** The snapshot that has all of a volume that was given back. */
-export const finalSnapshotOf = ({ metadata }: Lease): SnapshotNumber | undefined =>
-  parseNumber(metadata.annotations?.[FINAL_SNAPSHOT]);
+const noteOf = (lease: Lease | undefined, name: string) => lease?.metadata.annotations?.[name];
 
-/** The node that has the newest data. */
-export const lastHolderOf = (lease: Lease | undefined): string | undefined =>
-  lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER];
+export const termOf = (lease: Lease | undefined): number => lease?.spec?.leaseTransitions ?? 0;
+
+/** The snapshot that has all of a volume that was given back. */
+export const finalSnapshotOf = (lease: Lease): SnapshotNumber | undefined => parseNumber(noteOf(lease, FINAL_SNAPSHOT));
+
+/** Empty if the Lease has none, or an older release has begun a term since. */
+export function lineageOf(lease: Lease | undefined): Lineage {
+  const lineage = parseLineage(noteOf(lease, LINEAGE));
+  return lineage.at(-1)?.term === termOf(lease) ? lineage : [];
+}
+
+export const renewedAtOf = (lease: Lease): number => Date.parse(lease.spec?.renewTime ?? '');
+
+/** The boot of the machine that renewed the Lease last. Undefined if an older release did. */
+export function instanceOf(lease: Lease): string | undefined {
+  const [instance, time = ''] = noteOf(lease, INSTANCE)?.split(' ') ?? [];
+  return Date.parse(time) === renewedAtOf(lease) ? instance : undefined;
+}
+
+export const isUnfenced = (lease: Lease): boolean =>
+  instanceOf(lease) !== undefined && noteOf(lease, UNFENCED) !== undefined;
+
+export const isIncomplete = (lease: Lease): boolean =>
+  !lease.spec?.holderIdentity && noteOf(lease, INCOMPLETE) !== undefined;
+
+/** The oldest snapshot from which another machine may go on. */
+export function leastOf(lease: Lease): SnapshotNumber | undefined {
+  if (!lease.spec?.holderIdentity) return finalSnapshotOf(lease);
+  return parseNumber(noteOf(lease, isUnfenced(lease) ? UNFENCED : LEAST_SNAPSHOT));
+}
+
+const isAtLeast = (newest: SnapshotNumber | undefined, least: SnapshotNumber | undefined): boolean =>
+  !least || (newest !== undefined && compareNumbers(newest, least) >= 0);
+
+/** The newest snapshot that the last holder is known to have had. No snapshot has the count 0. */
+export const newestKnownOf = (lease: Lease): SnapshotNumber | undefined =>
+  newestOf([headOf(lineageOf(lease)), leastOf(lease)].flatMap((one) => (one?.count ? [one] : [])));
 
 export interface Local {
   readonly node: string;
   /** Whether there is a volume that was written to here, once. */
   readonly hasVolume: boolean;
   readonly snapshots: readonly SnapshotNumber[];
+  /** As this machine's disk has it. */
+  readonly lineage?: Lineage;
+  /** The pool refuses writes. */
+  readonly isReadOnly?: boolean;
   /** The data is not on any machine, but where all reach it: a CSI driver's. */
   readonly isShared?: boolean;
   /** Whoever holds it, or gave it back last, is no node of this cluster any more: what only it had is given up. */
   readonly isLastGone?: boolean;
+  /** The holder is not among the registered peers. */
+  readonly isLastRemoved?: boolean;
   /** Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is taken only from a machine that is no node any more. */
   readonly isDevice?: boolean;
+  /** The Lease names this node, but an earlier boot or a clone of this machine renewed it. */
+  readonly isOtherInstance?: boolean;
+  /** No ready machine has a newer snapshot than this one. */
+  readonly hasAskedCopies?: boolean;
 }
+
+export const isMissing = ({ hasVolume, snapshots }: Pick<Local, 'hasVolume' | 'snapshots'>): boolean =>
+  !hasVolume && snapshots.length === 0;
+
+/** Whether the disk of the last holder lacks a snapshot that it once had: it was restored from an image, or is a clone. */
+export const isRolledBack = (lease: Lease, local: Pick<Local, 'hasVolume' | 'snapshots' | 'isShared'>): boolean =>
+  !local.isShared && !isMissing(local) && !isAtLeast(newestOf(local.snapshots), newestKnownOf(lease));
 
 export type Claimed =
   | { readonly type: 'held' }
   /** The Lease is to be written; then the volume is made from the snapshot, or used as it is here. */
   | { readonly type: 'take'; readonly from: SnapshotNumber | undefined }
-  | { readonly type: 'wait'; readonly why: string; readonly forMs: number | undefined };
+  | {
+      readonly type: 'wait';
+      readonly why: string;
+      readonly forMs: number | undefined;
+      /** Nobody else writes, but the data here is too old. */
+      readonly isRolledBack?: true;
+    };
 
-const wait = (why: string, forMs?: number): Claimed => ({ type: 'wait', why, forMs });
+const wait = (why: string, forMs?: number) => ({ type: 'wait', why, forMs }) as const;
+const AS_IT_IS = { type: 'take', from: undefined } as const;
 
-/** @param idleMs how long ago the newest version of the Lease was first seen here. */
+/** @param idleMs for how long the Lease is known not to have been renewed. */
 export function planAcquisition(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
-  const newest = newestOf(local.snapshots);
-  const take = (least: SnapshotNumber | undefined, last: string): Claimed =>
-    local.isShared ? { type: 'take', from: undefined } : takeCopy(newest, least, last);
-  if (!lease) {
-    return local.hasVolume
-      ? { type: 'take', from: undefined }
-      : wait('its first machine has not claimed the volume yet');
-  }
-  if (lastHolderOf(lease) === local.node && !local.hasVolume && !newest)
-    return wait('its data is missing on this machine: the Events of its claim say what to do');
-  const holder = lease.spec?.holderIdentity ?? '';
-  if (holder === local.node) return local.hasVolume ? { type: 'held' } : take(undefined, local.node);
-  if (holder !== '') {
-    const why = `Volume is already exclusively attached to one node and can't be attached to another: node ${holder} holds it`;
-    if (local.isDevice && !local.isLastGone) return wait(why);
-    if (idleMs < TAKE_MS) return wait(why, TAKE_MS - idleMs);
-    return take(local.isLastGone ? undefined : parseNumber(lease.metadata.annotations?.[LEAST_SNAPSHOT]), holder);
-  }
-  const last = lease.metadata.annotations?.[LAST_HOLDER] ?? '';
-  if (last === local.node && local.hasVolume) return { type: 'take', from: undefined };
-  return take(local.isLastGone ? undefined : finalSnapshotOf(lease), last);
+  const step = planFor(lease, local, idleMs);
+  return step.type === 'take' && local.isReadOnly ? wait('the volume pool of this machine is read-only') : step;
 }
 
-function takeCopy(newest: SnapshotNumber | undefined, least: SnapshotNumber | undefined, last: string): Claimed {
+function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
+  if (!lease) return local.hasVolume ? AS_IT_IS : wait('its first machine has not claimed the volume yet');
+  const last = lastHolderOf(lease) ?? '';
+  if (last === local.node) return planReturn(lease, local, idleMs);
+  if (lease.spec?.holderIdentity) {
+    const why = `Volume is already exclusively attached to one node and can't be attached to another: node ${last} holds it`;
+    if (local.isDevice && !local.isLastGone) return wait(why);
+    if (isUnfenced(lease) && !local.isLastRemoved)
+      return wait(`${why}, and keeps it without a majority until it is back or removed (skein peer remove)`);
+    if (idleMs < TAKE_MS) return wait(why, TAKE_MS - idleMs);
+  }
+  if (local.isShared) return AS_IT_IS;
+  const newest = newestOf(local.snapshots);
   if (!newest) return wait(`this machine has no copy of the volume, node ${last} had it last`);
-  if (least && compareNumbers(newest, least) < 0)
-    return wait(
-      `the copy on this machine is older than what node ${last} has: it waits for that node, until its Node is deleted`,
-    );
-  return { type: 'take', from: newest };
+  const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
+  if (local.isLastGone || (isAtLeast(newest, leastOf(lease)) && !isForeign)) return { type: 'take', from: newest };
+  return wait(
+    `the copy on this machine is older than what node ${last} has: it waits for that node, until its Node is deleted`,
+  );
+}
+
+/** For the node that the Lease names. */
+function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
+  if (isMissing(local)) return wait('its data is missing on this machine: the Events of its claim say what to do');
+  const isHeld = Boolean(lease.spec?.holderIdentity);
+  if (isHeld && local.isOtherInstance && idleMs < TAKE_MS)
+    return wait(`an earlier boot or a clone of node ${local.node} holds it`, TAKE_MS - idleMs);
+  const newest = newestOf(local.snapshots);
+  const isOld = isRolledBack(lease, local);
+  // Once the copies were asked, an old disk may go on wherever a copy of that age could.
+  if (isOld && !(local.hasAskedCopies && isAtLeast(newest, leastOf(lease)))) {
+    const why = 'the data on this machine is older than what it had before: the Events of its claim say more';
+    return { ...wait(why), isRolledBack: true };
+  }
+  if (!local.hasVolume) return { type: 'take', from: newest };
+  return isHeld && !local.isOtherInstance && !isOld ? { type: 'held' } : AS_IT_IS;
+}
+
+/** After a failover, all other data of the volume has diverged or is older: only a snapshot of the new term may take over. */
+export function leastAfterTaking(lease: Lease | undefined, local: Local, term: number): SnapshotNumber | undefined {
+  if (!lease || local.isShared) return undefined;
+  if (lastHolderOf(lease) === local.node) return leastOf(lease);
+  const [final, newest] = [leastOf(lease), newestOf(local.snapshots)];
+  const isHandedOver = !lease.spec?.holderIdentity && !isIncomplete(lease) && final && isAtLeast(newest, final);
+  return isHandedOver ? newest : { term, count: 0 };
+}
+
+/** What a holder says in its Lease. */
+export interface Tenure {
+  readonly node: string;
+  readonly instance: string;
+  readonly renewTime: string;
+  readonly term: number;
+  readonly lineage: Lineage;
+  readonly least: SnapshotNumber | undefined;
+  readonly isUnfenced: boolean;
+  readonly owner: OwnerReference | undefined;
+}
+
+export function heldLease(lease: Lease, tenure: Tenure): Lease {
+  const { node, instance, renewTime, term, lineage, least, owner } = tenure;
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE];
+  const kept = Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => !own.includes(name));
+  const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
+  if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
+  if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
+  if (tenure.isUnfenced) {
+    annotations[UNFENCED] = least ? numberText(least) : '';
+    annotations[LEAST_SNAPSHOT] = numberText({ term: term + 1, count: 0 });
+  }
+  return {
+    ...lease,
+    metadata: { ...lease.metadata, annotations, ...(owner ? { ownerReferences: [owner] } : {}) },
+    spec: {
+      ...lease.spec,
+      holderIdentity: node,
+      leaseDurationSeconds: TAKE_MS / 1000,
+      renewTime,
+      ...(lease.spec?.holderIdentity === node ? {} : { acquireTime: renewTime }),
+      leaseTransitions: term,
+    },
+  };
+}
+
+export function releasedLease(lease: Lease, final: SnapshotNumber | undefined, isComplete = true): Lease {
+  const lineage = lineageOf(lease);
+  const annotations = {
+    [LAST_HOLDER]: lastHolderOf(lease) ?? '',
+    ...(final ? { [FINAL_SNAPSHOT]: numberText(final) } : {}),
+    ...(final && lineage.length > 0 ? { [LINEAGE]: lineageText(lineage) } : {}),
+    ...(isComplete ? {} : { [INCOMPLETE]: 'true' }),
+  };
+  return { ...lease, metadata: { ...lease.metadata, annotations }, spec: { ...lease.spec, holderIdentity: '' } };
 }

@@ -1,8 +1,16 @@
 /**
- * Volumes whose Lease names this machine while it has nothing of them: its pool was wiped, or its disk is not mounted. Nobody here can tell
- * which, and going on from a copy costs all that is newer. So the Lease stays, and an Event on the claim asks the user.
- * With {@link GIVE_UP} on the Lease, pods avoid this machine and any copy may take the volume.
+ * Volumes of which this machine does not have what the Lease says.
+ *
+ * | the Lease names | this machine has | what happens |
+ * |---|---|---|
+ * | an earlier boot of it | the data | it takes the Lease back |
+ * | it | older data | it fetches the newest copy; if that is too old as well, an Event asks the user |
+ * | it | nothing | its pool was wiped, or its disk is not mounted. Nobody here can tell which, so an Event asks the user |
+ * | another node | a volume that no copy will replace | the volume goes to the trash |
+ *
+ * With {@link GIVE_UP} on the Lease, nobody waits for the lost data any more, and any copy may take the volume.
  */
+import { errorText } from '../../../base/log.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -11,87 +19,139 @@ import type { Client } from '../../../client/client.js';
 import { Controller, type ControllerDeps, type ReconcileResult } from '../../../client/controller.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Informer } from '../../../client/informer.js';
+import { warnClaim } from './claim-events.js';
+import type { OnDisk } from './held-lease.js';
 import {
   finalSnapshotOf,
-  LAST_HOLDER,
+  isMissing,
+  isRolledBack,
   lastHolderOf,
   LEASE_NAMESPACE,
   leaseNameOf,
+  lineageOf,
+  releasedLease,
   volumeOfLease,
 } from './lease-plan.js';
+import type { LocalReplica } from './local-replica.js';
+import type { WriteLeases } from './write-leases.js';
 
 export interface LostVolumesDeps extends ControllerDeps {
   readonly client: Client;
   readonly events: EventRecorder;
-  readonly leases: Informer<Lease>;
+  readonly informer: Informer<Lease>;
   readonly volumes: Informer<PersistentVolume>;
-  /** Whether this machine has neither the volume nor a snapshot of it. */
-  readonly isMissing: (volume: string) => Promise<boolean>;
+  readonly nodes: Pick<Informer<never>, 'synced'>;
+  readonly leases: Pick<WriteLeases, 'holding' | 'resume'>;
+  readonly replica: Pick<LocalReplica, 'catchUp' | 'retire'>;
+  readonly local: (volume: string) => Promise<OnDisk>;
 }
 
 /** Set by the user: the node whose data nobody waits for any more. */
-const GIVE_UP = 'volumes.skein.dev/give-up';
+export const GIVE_UP = 'volumes.skein.dev/give-up';
 /** Volumes are looked for, and the Event is repeated, so often, in milliseconds. */
 const LOOK_MS = 5 * 60_000;
+/** While something is about to change. */
+const SOON_MS = 2_000;
+/** Machines with a copy are asked again, and a former writer looks whether it still gets copies. */
+const RETRY_MS = 15_000;
 
 export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
-  const { client, leases, volumes } = deps;
-  const controller = new Controller(deps, { name: 'lost-volumes', waitFor: [leases, volumes], reconcile });
-  const isGivenUp = ({ metadata }: Lease) => metadata.annotations?.[GIVE_UP] === node;
-  leases.addHandler({
+  const { informer, volumes, nodes, leases } = deps;
+  const controller = new Controller(deps, {
+    name: 'lost-volumes',
+    workers: 4,
+    waitFor: [informer, volumes, nodes],
+    reconcile: (name) =>
+      reconcile(deps, node, name).catch((error: unknown) => {
+        // A growing back-off would keep a pod waiting long after the cause has gone.
+        deps.log.warn('failed to recover a volume', { volume: name, error: errorText(error) });
+        return { requeueAfterMs: RETRY_MS };
+      }),
+  });
+  informer.addHandler({
     onUpsert: (lease, previous) => {
       const name = volumeOfLease(lease.metadata.name ?? '');
-      if (name !== undefined && (lastHolderOf(previous) !== lastHolderOf(lease) || isGivenUp(lease)))
+      if (name === undefined) return;
+      const isInDoubt = lastHolderOf(lease) === node && !leases.holding().has(name);
+      if (lastHolderOf(previous) !== lastHolderOf(lease) || isInDoubt || isGivenUp(lease, node))
         controller.queue.add(name);
     },
   });
+  return controller;
+}
 
-  async function reconcile(name: string): Promise<ReconcileResult | void> {
-    const lease = leases.get(LEASE_NAMESPACE, leaseNameOf(name));
-    const volume = volumes.get('', name);
-    if (!lease || volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) return;
-    const isAwaited = lastHolderOf(lease) === node && Boolean(lease.spec?.holderIdentity || finalSnapshotOf(lease));
-    const others = nodesOfVolume(volume).filter((home) => home !== node);
-    if (isAwaited && (await deps.isMissing(name))) {
-      if (isGivenUp(lease) && others.length > 0) await giveUp(volume, lease, others);
-      else tell(volume, adviceFor(name, node, others));
-    } else if (isGivenUp(lease)) {
-      // It must not count for a later loss.
-      const metadata = { annotations: { [GIVE_UP]: null } };
-      await client.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
-    }
-    if (lastHolderOf(lease) === node) return { requeueAfterMs: LOOK_MS };
+const isGivenUp = ({ metadata }: Lease, node: string) => metadata.annotations?.[GIVE_UP] === node;
+
+async function reconcile(deps: LostVolumesDeps, node: string, name: string): Promise<ReconcileResult | void> {
+  const lease = deps.informer.get(LEASE_NAMESPACE, leaseNameOf(name));
+  const volume = deps.volumes.get('', name);
+  if (!lease || !volume) return;
+  const isNamed = lastHolderOf(lease) === node;
+  const resume = async () => ({ requeueAfterMs: (await deps.leases.resume(name, false)) ? SOON_MS : LOOK_MS });
+  // After a reboot, only its holder can give back the Lease of a driver's volume.
+  if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return isNamed ? resume() : undefined;
+  if (volume.metadata.deletionTimestamp) return;
+  const local = await deps.local(name);
+  const isAwaited = isNamed && Boolean(lease.spec?.holderIdentity || finalSnapshotOf(lease));
+  if (isAwaited && isMissing(local)) return handleMissing(deps, node, volume, lease);
+  if (isAwaited && isRolledBack(lease, local)) return handleRolledBack(deps, node, volume, lease);
+  if (isGivenUp(lease, node)) {
+    // It must not count for a later loss.
+    const metadata = { annotations: { [GIVE_UP]: null } };
+    await deps.client.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
   }
+  if (isNamed) return resume();
+  if (!local.hasVolume) return;
+  if (nodesOfVolume(volume).includes(node) || lineageOf(lease).length === 0) return { requeueAfterMs: RETRY_MS };
+  await deps.replica.retire(name, lease);
+}
 
-  /** The Lease last: the user's word goes with that write. */
-  async function giveUp(volume: PersistentVolume, lease: Lease, others: readonly string[]): Promise<void> {
-    const { name = '' } = volume.metadata;
+async function handleMissing(deps: LostVolumesDeps, node: string, volume: PersistentVolume, lease: Lease) {
+  const { name = '' } = volume.metadata;
+  const others = nodesOfVolume(volume).filter((home) => home !== node);
+  if (isGivenUp(lease, node) && others.length > 0) {
     const late = others.filter((other) => annotationOf(volume, BEHIND)?.split(',').includes(other));
     // Where all are behind, pods avoid none.
     const behind = [node, ...(late.length < others.length ? late : [])];
-    await client.patch(PERSISTENTVOLUMES, '', name, 'merge', {
+    await deps.client.patch(PERSISTENTVOLUMES, '', name, 'merge', {
       metadata: { annotations: { [BEHIND]: behind.sort().join() } },
     });
-    await client.update<Lease>(LEASES, {
-      ...lease,
-      metadata: { ...lease.metadata, annotations: { [LAST_HOLDER]: node } },
-      spec: { ...lease.spec, holderIdentity: '' },
-    });
-    deps.log.warn('gave up a volume whose data is missing', { volume: name });
-  }
-
-  function tell({ spec }: PersistentVolume, text: string): void {
-    if (!spec?.claimRef) return;
-    const { namespace = '', name = '', uid = '' } = spec.claimRef;
-    const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { namespace, name, uid } };
-    deps.events.event(claim, 'Warning', 'VolumeDataMissing', text);
-  }
-  return controller;
+    await giveUp(deps, name, lease);
+  } else warnClaim(deps.events, volume, 'VolumeDataMissing', adviceFor(name, node, others));
+  return { requeueAfterMs: LOOK_MS };
 }
+
+async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: PersistentVolume, lease: Lease) {
+  const { name = '' } = volume.metadata;
+  const first = await deps.leases.resume(name, false);
+  // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be dropped.
+  const isFree = first ? first.type === 'wait' && first.isRolledBack : !lease.spec?.holderIdentity;
+  if (!isFree) return { requeueAfterMs: SOON_MS };
+  const found = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk.`;
+  const source = await deps.replica.catchUp(volume, lease);
+  if (source !== undefined)
+    warnClaim(deps.events, volume, 'VolumeRolledBack', `${found} It was replaced by the newer copy on node ${source}.`);
+  const step = await deps.leases.resume(name, true);
+  if (step?.type === 'take' || !isRolledBack(lease, await deps.local(name))) return { requeueAfterMs: SOON_MS };
+  if (isGivenUp(lease, node)) await giveUp(deps, name, lease);
+  else {
+    const advice = `No ready node has the newer data, so pods wait for it. To go on without it, run "${giveUpCommand(name, node)}".`;
+    warnClaim(deps.events, volume, 'VolumeDataOutdated', `${found} ${advice}`);
+  }
+  return { requeueAfterMs: RETRY_MS };
+}
+
+/** The user's annotation goes with this write. */
+async function giveUp({ client, log }: LostVolumesDeps, volume: string, lease: Lease): Promise<void> {
+  await client.update<Lease>(LEASES, releasedLease(lease, undefined));
+  log.warn('gave up a volume whose data is missing', { volume });
+}
+
+const giveUpCommand = (volume: string, node: string) =>
+  `kubectl -n ${LEASE_NAMESPACE} annotate lease ${leaseNameOf(volume)} ${GIVE_UP}=${node}`;
 
 function adviceFor(volume: string, node: string, others: readonly string[]): string {
   const text = `Node ${node} had volume ${volume} last, but its data is not there. Bring its disk back and restart its agent, or load a backup (skein volume load).`;
   if (others.length === 0) return `${text} No other machine has a copy.`;
-  const command = `kubectl -n ${LEASE_NAMESPACE} annotate lease ${leaseNameOf(volume)} ${GIVE_UP}=${node}`;
-  return `${text} A backup replaces the copies too, however new they are. To go on from the copy on ${others.join(' or ')} and lose what is newer, run "${command}", then delete pods that wait on ${node}.`;
+  return `${text} A backup replaces the copies too, however new they are. To go on from the copy on ${others.join(' or ')} and lose what is newer, run "${giveUpCommand(volume, node)}", then delete pods that wait on ${node}.`;
 }

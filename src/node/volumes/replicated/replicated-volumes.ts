@@ -5,8 +5,9 @@ import type { Command } from '../../../host/command.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
-import { LEASES, PERSISTENTVOLUMECLAIMS, STORAGECLASSES } from '../../../api/resource.js';
-import { allowsNode, capacityOf, classOfVolume, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import type { Random } from '../../../base/random.js';
+import { PERSISTENTVOLUMECLAIMS, STORAGECLASSES } from '../../../api/resource.js';
+import { allowsNode, classOfVolume, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
@@ -18,15 +19,18 @@ import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import { VolumeGuard } from './guard.js';
 import { durationText, shownSeconds } from './lag.js';
-import { LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
-import { lostVolumes } from './lost-volumes.js';
-import { Replicator, settingsOf } from './replicator.js';
-import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
+import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf } from './lease-plan.js';
+import type { LocalReplica } from './local-replica.js';
+import { receiptFiles } from './receipts.js';
+import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
+import { createReplication, isDriversVolume, type ReplicationDeps } from './replication.js';
+import { settingsOf } from './replicator.js';
+import { numberText, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
-import { fetchFrom, ONLY, Refused, sendTo, type NodeRequest, type Receiver } from './transfer.js';
+import { fetchFrom, httpTransport, ONLY, Refused, sendTo, type NodeRequest, type Receiver } from './transfer.js';
 import { volumesInUse } from './volume-users.js';
 import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
-import { WriteLeases } from './write-leases.js';
+import type { WriteLeases } from './write-leases.js';
 import { poolWriters } from './writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
 
@@ -37,7 +41,11 @@ export interface ReplicatedVolumesDeps {
   readonly metrics: Metrics;
   readonly command: Command;
   readonly pool: MachinePool;
-  readonly nodes: Lister<Node>;
+  readonly random: Random;
+  readonly trash: PoolReplicaDiskDeps['trash'];
+  readonly instance: ReplicationDeps['instance'];
+  readonly registeredPeers: ReplicationDeps['registeredPeers'];
+  readonly nodes: Informer<Node>;
   readonly volumes: Informer<PersistentVolume>;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly contents: CopySizeDeps['contents'];
@@ -65,6 +73,8 @@ export class ReplicatedVolumes implements Receiver {
   readonly leases: WriteLeases;
   private readonly informer: Informer<Lease>;
   private readonly guard: VolumeGuard;
+  private readonly disk: PoolReplicaDisk;
+  private readonly replica: LocalReplica;
   private opened: Promise<Snapshots> | undefined;
   private archives = 0;
 
@@ -74,11 +84,7 @@ export class ReplicatedVolumes implements Receiver {
     dataDir: string,
   ) {
     const { clock, pool } = deps;
-    this.informer = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
-    const isShared = (volume: string) => {
-      const driver = deps.volumes.get('', volume)?.spec?.csi?.driver;
-      return driver !== undefined && driver !== SKEIN_DRIVER;
-    };
+    const isShared = (volume: string) => isDriversVolume(deps.volumes.get('', volume));
     const writersOf = (volume: string) =>
       isShared(volume) ? deps.sharedWriters(volume) : poolWriters(pool.mount, volume);
     const subvolumeOf = async (volume: string) => {
@@ -86,60 +92,31 @@ export class ReplicatedVolumes implements Receiver {
       return path?.startsWith(pool.mount) ? path : undefined;
     };
     this.guard = new VolumeGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
-    this.leases = new WriteLeases(
-      {
-        ...deps,
-        leases: this.informer,
-        local: async (volume) =>
-          isShared(volume)
-            ? {
-                hasVolume: true,
-                isShared: true,
-                isDevice: deps.volumes.get('', volume)?.spec?.volumeMode === 'Block',
-                snapshots: [],
-              }
-            : { hasVolume: (await pool.find(volume)) !== undefined, snapshots: await this.list(volume) },
-        discard: async (volume) => {
-          await this.guard.end(volume);
-          await this.discard(volume);
-        },
-        restore: async (volume, from) => {
-          const { pool: btrfs } = await pool.btrfs();
-          const present = deps.volumes.get('', volume);
-          if (!present) throw new Error(`there is no PersistentVolume ${volume}`);
-          await btrfs.restore(volume, capacityOf(present).value, await (await this.snapshots()).pathOf(volume, from));
-        },
-        ownerOf: (volume) => {
-          const { name = '', uid } = deps.volumes.get('', volume)?.metadata ?? {};
-          return uid === undefined ? undefined : { apiVersion: 'v1', kind: 'PersistentVolume', name, uid };
-        },
-        // This node is there as soon as any are known.
-        isGone: (name) => deps.nodes.get('', node) !== undefined && deps.nodes.get('', name) === undefined,
-        stopWriters: (volume) => this.guard.end(volume),
-        onRenewed: (volume, forMs) => this.guard.hold(volume, forMs),
-        onReleased: (volume) => this.guard.release(volume),
-      },
-      node,
-    );
+    this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
-    const replicator = new Replicator(
+    const { services, informer, leases, replica } = createReplication(
       {
         ...deps,
-        leases: this.leases,
-        snapshots: () => this.snapshots(),
+        disk: this.disk,
+        guard: this.guard,
+        receipts: receiptFiles(dataDir),
+        transport: httpTransport(deps.request),
         allowsCopy: (volume, { metadata }) => {
           const storageClass = classes.get('', classOfVolume(volume));
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
         },
-        isHere: async (volume) => (await pool.find(volume)) !== undefined,
         used: () => volumesInUse(dataDir),
         onLag: (volume, behindMs) => this.tell(volume, behindMs),
       },
       node,
     );
-    const isMissing = async (volume: string) => !(await pool.find(volume)) && (await this.list(volume)).length === 0;
-    const lost = lostVolumes({ ...deps, leases: this.informer, isMissing }, node);
-    this.services = [this.leases, replicator, lost, this.informer, classes];
+    [this.informer, this.leases, this.replica] = [informer, leases, replica];
+    this.services = [...services, classes];
+  }
+
+  /** Whether the volume is read-only because this node may not write to it, and not because of its disk. */
+  async isFenced(volume: string): Promise<boolean> {
+    return this.leaseOf(volume) !== undefined && !this.leases.holding().has(volume) && !(await this.disk.isReadOnly());
   }
 
   /** See {@link VolumeGuard.endedAtMs}. */
@@ -160,34 +137,14 @@ export class ReplicatedVolumes implements Receiver {
     return this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
   }
 
-  async list(volume: string) {
-    // Where there are no volumes yet, no file system is made for the question.
-    return (await this.deps.pool.hasBtrfs()) ? (await this.snapshots()).list(volume) : [];
+  list(volume: string): Promise<SnapshotNumber[]> {
+    return this.disk.list(volume);
   }
 
-  async receive(...[volume, number, content, isTrusted = true]: Parameters<Receiver['receive']>): Promise<void> {
-    // Until then no volume seems to be this machine's.
-    await this.informer.synced;
-    const lease = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    if (this.leases.isMine(volume)) throw new Refused(`node ${this.node} has the volume itself`);
-    const newest = newestOf(await this.list(volume));
-    const before = newest && newest.term > number.term;
-    // What was made here under a later holder would be overwritten by an earlier one.
-    if (before && lease?.spec?.leaseTransitions !== number.term) throw new Refused('there is a later snapshot here');
-    const fromWorker = isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) };
-    const snapshots = await this.snapshots();
-    // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
-    const isVolume = lease !== undefined;
-    const isWanted = () => {
-      // The sender may have stood still in the middle, for so long that this node took over.
-      if (this.leases.isMine(volume)) return false;
-      const present = this.deps.volumes.get('', volume);
-      return present ? present.metadata.deletionTimestamp === undefined : !isVolume;
-    };
-    await snapshots.receive(volume, number, content, isWanted, fromWorker);
-    // It was this machine's once, and others have written since.
-    await this.leases.unlessMine(volume, () => this.discard(volume));
-    await snapshots.prune(volume);
+  receive(...[volume, number, content, isTrusted = true]: Parameters<Receiver['receive']>): Promise<void> {
+    return this.replica.receive(volume, number, content, async () =>
+      isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) },
+    );
   }
 
   async read(volume: string, number: SnapshotNumber): Promise<Readable> {
@@ -207,7 +164,9 @@ export class ReplicatedVolumes implements Receiver {
 
   /** A machine that writes to a volume, or did last, has it; others have snapshots of it, or what it was when they were lost. */
   async has(volume: string): Promise<boolean> {
-    return !(await this.othersLease(volume)) && (await this.deps.pool.find(volume)) !== undefined;
+    if ((await this.othersLease(volume)) || !(await this.disk.hasVolume(volume))) return false;
+    const lease = this.leaseOf(volume);
+    return !lease || !isRolledBack(lease, { hasVolume: true, snapshots: await this.list(volume) });
   }
 
   private async othersLease(volume: string): Promise<Lease | undefined> {
@@ -226,14 +185,15 @@ export class ReplicatedVolumes implements Receiver {
 
   /** See `VolumeArchivesDeps`. Beside another machine's Lease only a snapshot counts: the files alone would pass for a former holder's. */
   async unpacked(volume: string): Promise<void> {
-    const lease = await this.othersLease(volume);
-    // The holder's own count begins anew, below that of the copies from before.
-    if (!lease) {
-      const term = this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))?.spec?.leaseTransitions;
-      return this.leases.surpass(volume, term ?? 0);
-    }
-    const number = { term: (lease.spec?.leaseTransitions ?? 0) + 1, count: 1 };
+    const isOthers = (await this.othersLease(volume)) !== undefined;
+    const lease = this.leaseOf(volume);
+    // The files descend from none of the copies, which therefore go to the trash when they are replaced.
+    if (lease) await this.disk.saveLineage(volume, []);
+    // The holder's own count begins anew, below that of the copies from before. Without a snapshot its files would pass for a rolled-back disk.
+    if (!lease || !(isOthers || newestKnownOf(lease))) return this.leases.surpass(volume, termOf(lease));
+    const number = { term: termOf(lease) + 1, count: 1 };
     await (await this.snapshots()).take(loadingNameOf(volume), number, volume);
+    if (!isOthers) this.leases.surpass(volume, number.term);
   }
 
   /** See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes and sends a new one. */
@@ -325,6 +285,7 @@ export class ReplicatedVolumes implements Receiver {
   async forget(volume: string): Promise<void> {
     await this.discard(volume);
     if (await this.deps.pool.hasBtrfs()) await (await this.snapshots()).forget(volume);
+    await this.disk.saveLineage(volume, []);
     await this.guard.release(volume);
   }
 

@@ -18,14 +18,17 @@ import { copiesAfter, lastCopiesAfter, planCopies, type CopyPlan } from './copy-
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { mostBehindMs, type LastCopy } from './lag.js';
 import { compareNumbers, newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
-import type { Snapshots } from './snapshots.js';
+import type { SnapshotStore } from './replica-disk.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface ReplicatorDeps extends CopySenderDeps {
   readonly client: Client;
   readonly metrics: Metrics;
   readonly volumes: Lister<PersistentVolume>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'returned' | 'release' | 'grants' | 'demand' | 'surpass'>;
+  readonly leases: Pick<
+    WriteLeases,
+    'holding' | 'returned' | 'release' | 'grants' | 'demand' | 'least' | 'isRenewed' | 'record' | 'surpass'
+  >;
   /** Whether the volume's StorageClass lets a node have a copy; any node unless given. */
   readonly allowsCopy?: (volume: PersistentVolume, node: Node) => boolean;
   /** Whether the volume itself is on this machine, not only snapshots of it. */
@@ -44,6 +47,8 @@ interface Progress {
   shownAs?: Labels;
   readonly sinceMs: number;
   nextMs: number;
+  /** Not even a final copy is tried before then. */
+  pausedUntilMs: number;
   /** The newest that some other machine has. */
   copied: LastCopy | undefined;
   /** Set while nothing is written: what the copies have, where they are, and since when nobody looked whether they are still there. */
@@ -138,7 +143,7 @@ export class Replicator implements Service {
         const least = state.tracker.least(term, settingsOf(volume).syncMs, now);
         if (least) this.deps.leases.demand(name, least);
         const leaving = used.has(name) ? undefined : { grants };
-        if (state.busy || (!leaving && now < state.nextMs)) continue;
+        if (state.busy || now < state.pausedUntilMs || (!leaving && now < state.nextMs)) continue;
         state.busy = true;
         void this.sync(volume, term, state, leaving).finally(() => (state.busy = false));
       }
@@ -204,6 +209,7 @@ export class Replicator implements Service {
         telling: false,
         sinceMs: now,
         nextMs: now,
+        pausedUntilMs: now,
         copied: undefined,
         quiet: undefined,
       };
@@ -255,6 +261,8 @@ export class Replicator implements Service {
         if (copies > 0) state.nextMs = began;
         return await this.dropWorkers(volume);
       }
+      // Without a majority nothing could be sent or given back, so no snapshot is taken in vain.
+      if (!this.deps.leases.isRenewed(name)) return;
       const snapshots = await this.deps.snapshots();
       const { quiet } = state;
       if (!leaving && quiet && (await this.isUpToDate(snapshots, name, plan.targets, quiet, began))) {
@@ -274,7 +282,10 @@ export class Replicator implements Service {
       const isAnyWaiting = () => !leaving && this.free(volume, tracker).length > 0;
       const onArrived = () => this.noteCopy(state, began);
       const shipment = { volume: name, number, isNew: true, isAnyWaiting, onArrived };
-      const { reached, bytes } = await this.sender.send(shipment, targets, tracker);
+      // A machine that has lost the Lease sends nothing, and a disk that is rolled back later is known by the snapshot that it lacks.
+      const isRecorded = await this.deps.leases.record(name, number);
+      if (!isRecorded) state.pausedUntilMs = clock.monotonicMs() + RETRY_MS;
+      const { reached, bytes } = await this.sender.send(shipment, isRecorded ? targets : [], tracker);
       const following = plan.targets.filter((target) => tracker.follows(target));
       const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, following);
       // Without what a machine has, it would need all of the volume again.
@@ -287,7 +298,7 @@ export class Replicator implements Service {
       state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
       if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
       // Where the copies are is for the next holder to say.
-      if (!this.deps.leases.holding().has(name)) return;
+      if (!isRecorded || !this.deps.leases.holding().has(name)) return;
       await this.noteHomes(volume, others, leaving || reached.length > 0 ? reached : following);
       if (leaving && (reached.length > 0 || awaited.length === 0))
         await this.deps.leases.release(name, number, leaving.grants);
@@ -319,7 +330,7 @@ export class Replicator implements Service {
   }
 
   private async isUpToDate(
-    snapshots: Snapshots,
+    snapshots: SnapshotStore,
     name: string,
     targets: readonly string[],
     quiet: NonNullable<Progress['quiet']>,
@@ -334,8 +345,9 @@ export class Replicator implements Service {
     const { copies } = settingsOf(volume);
     const refusals = tracker.refusals(clock.monotonicMs());
     const isAllowed = (node: Node) => this.deps.allowsCopy?.(volume, node) ?? true;
+    const isUrgent = this.deps.leases.least(volume.metadata.name ?? '')?.count === 0;
     return planCopies(
-      { homes: nodesOfVolume(volume), self: this.node, copies, refusals, isAllowed },
+      { homes: nodesOfVolume(volume), self: this.node, copies, refusals, isUrgent, isAllowed },
       nodes.list(),
       clock.nowMs(),
     );

@@ -147,7 +147,7 @@ export class Snapshots {
     volume: string,
     number: SnapshotNumber,
     content: Readable,
-    isWanted: () => boolean = () => true,
+    isWanted: () => boolean | Promise<boolean> = () => true,
     fromWorker?: FromWorker,
   ): Promise<void> {
     checkVolumeName(volume);
@@ -169,7 +169,7 @@ export class Snapshots {
   private async keep(
     path: string,
     content: Readable,
-    isWanted: () => boolean,
+    isWanted: () => boolean | Promise<boolean>,
     receive: () => Promise<void>,
   ): Promise<void> {
     if (await exists(`${path}${DONE}`)) {
@@ -184,7 +184,7 @@ export class Snapshots {
       await receive();
       // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
       await writeBack(this.command, path);
-      if (!isWanted()) throw new Error(`${name} is no longer needed`);
+      if (!(await isWanted())) throw new Error(`${name} is no longer needed`);
       await renameForGood(path, `${path}${DONE}`);
     } catch (error) {
       if (await exists(path)) await this.delete(path);
@@ -250,6 +250,12 @@ export class Snapshots {
       if (!keep.some((one) => compareNumbers(one, number) === 0)) await this.delete(path);
     }
     await this.sweep(volume);
+  }
+
+  /** Nothing happens if there is none. */
+  async remove(volume: string, number: SnapshotNumber): Promise<void> {
+    for (const one of await this.find(volume))
+      if (compareNumbers(one.number, number) === 0) await this.delete(one.path);
   }
 
   /** Removes all of a volume. */

@@ -99,6 +99,20 @@ export function transferHandler(receiver: Receiver, log: Logger, workers?: Worke
 /** Begins a request to a node's server. */
 export type NodeRequest = (node: string, method: string, path: string, signal?: AbortSignal) => ClientRequest;
 
+/** How snapshots reach other machines. */
+export interface CopyTransport {
+  list(node: string, volume: string, signal: AbortSignal): Promise<SnapshotNumber[]>;
+  /** Resolves with the number of bytes when the other machine has all of it. */
+  send(node: string, volume: string, number: SnapshotNumber, content: Readable, signal: AbortSignal): Promise<number>;
+  fetch(node: string, volume: string, number: SnapshotNumber): Promise<Readable>;
+}
+
+export const httpTransport = (request: NodeRequest): CopyTransport => ({
+  list: (node, volume, signal) => listAt(request, node, volume, signal),
+  send: (node, volume, number, content, signal) => sendTo(request, node, volume, number, content, signal),
+  fetch: (node, volume, number) => fetchFrom(request, node, `${volume}/${numberText(number)}`),
+});
+
 export async function listAt(
   request: NodeRequest,
   node: string,

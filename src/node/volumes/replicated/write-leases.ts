@@ -1,71 +1,44 @@
 /** This node's part in who may write to replicated volumes: takes, renews and gives back their Leases as {@link planAcquisition} says, and stops writers in time. */
-import { rfc3339Micro, type Cancel, type Clock } from '../../../base/clock.js';
+import type { Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
-import { errorText, type Logger } from '../../../base/log.js';
+import { errorText } from '../../../base/log.js';
+import { safeSuffix, type Random } from '../../../base/random.js';
 import { KeyedMutex } from '../keyed-mutex.js';
-import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
-import type { OwnerReference } from '../../../api/object.js';
-import { LEASES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Client } from '../../../client/client.js';
 import type { Informer } from '../../../client/informer.js';
 import { VolumeBusyError } from '../payloads.js';
+import { VolumeError } from '../volume-error.js';
+import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
 import {
-  FINAL_SNAPSHOT,
   finalSnapshotOf,
-  LAST_HOLDER,
+  isIncomplete,
   lastHolderOf,
   LEASE_NAMESPACE,
-  LEAST_SNAPSHOT,
   leaseNameOf,
+  leastAfterTaking,
   planAcquisition,
-  RENEW_MS,
-  STOP_MS,
-  TAKE_MS,
+  termOf,
   volumeOfLease,
   type Claimed,
   type Local,
 } from './lease-plan.js';
-import { numberText, type SnapshotNumber } from './snapshot-number.js';
-import { VolumeError } from '../volume-error.js';
+import { LeaseWriter, type LeaseWriterDeps } from './lease-writer.js';
+import { continued } from './lineage.js';
+import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 
-export interface WriteLeasesDeps {
-  readonly client: Client;
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
+  readonly random: Random;
   /** Of all Leases in kube-system. */
   readonly leases: Informer<Lease>;
-  /** What this machine has of a volume. */
-  readonly local: (volume: string) => Promise<Omit<Local, 'node' | 'isLastGone'>>;
-  /** The PersistentVolume, with which the Lease goes. */
-  readonly ownerOf: (volume: string) => OwnerReference | undefined;
   /** Whether there was a node of that name, and is none any more. */
   readonly isGone: (node: string) => boolean;
-  /** Removes the volume itself; its snapshots stay. */
-  readonly discard: (volume: string) => Promise<void>;
+  /** Whether no registered peer has that name. False where that is not known. */
+  readonly isRemoved: (node: string) => boolean;
+  /** Clears away the volume itself, so that it can be made from this snapshot. */
+  readonly discard: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** Makes the volume from a snapshot. */
   readonly restore: (volume: string, from: SnapshotNumber) => Promise<void>;
-  /** Kills what writes to the volume here; resolves when it is dead. */
-  readonly stopWriters: (volume: string) => Promise<void>;
-  /** The right to write lasts so long from now. */
-  readonly onRenewed: (volume: string, forMs: number) => Promise<void>;
-  readonly onReleased: (volume: string) => Promise<void>;
-}
-
-interface Held {
-  lease: Lease;
-  /** When the newest successful renewal was asked for; undefined after a restart: until there is one, the guard knows how long writers may go on. */
-  renewedMs: number | undefined;
-  renewing: boolean;
-  stopping: boolean;
-  /** It may have been given back: nobody knows before the next renewal. */
-  releasing?: boolean;
-  /** What {@link WriteLeases.grants} was when a pod last got it. */
-  grant?: number;
-  /** For the next renewal to say. */
-  least?: SnapshotNumber | undefined;
-  term?: number;
 }
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
@@ -73,13 +46,15 @@ const WAIT_MS = 8_000;
 const CHECK_MS = 500;
 /** Nobody tells when a copy has arrived. */
 const LOOK_MS = 1_000;
+const TERM_ID_LENGTH = 8;
 
 export class WriteLeases implements Service {
   readonly name = 'volumes/leases';
-  private readonly held = new Map<string, Held>();
+  private readonly held = new Map<string, HeldLease>();
   private readonly seen = new Map<string, { readonly revision: string; readonly atMs: number }>();
   private readonly cancels: Cancel[] = [];
   private readonly turns = new KeyedMutex();
+  private readonly writer: LeaseWriter;
   private granted = 0;
   /** Volumes that a pod or a load has had since this agent started. */
   private readonly used = new Set<string>();
@@ -88,7 +63,9 @@ export class WriteLeases implements Service {
   constructor(
     private readonly deps: WriteLeasesDeps,
     private readonly node: string,
-  ) {}
+  ) {
+    this.writer = new LeaseWriter(deps, node);
+  }
 
   start(): Promise<void> {
     const { clock, leases } = this.deps;
@@ -98,14 +75,8 @@ export class WriteLeases implements Service {
         if (volume === undefined) return;
         this.see(volume, lease);
         // After a restart: what was held goes on being held.
-        if (lease.spec?.holderIdentity === this.node && !this.held.has(volume)) {
-          this.held.set(volume, {
-            lease,
-            renewedMs: undefined,
-            renewing: false,
-            stopping: false,
-          });
-        }
+        if (lease.spec?.holderIdentity === this.node && !this.held.has(volume))
+          this.inBackground(volume, 'failed to adopt a volume lease', () => this.adopt(volume, lease));
         this.wake();
       },
       onDelete: ({ metadata }) => {
@@ -113,11 +84,14 @@ export class WriteLeases implements Service {
         if (volume === undefined) return;
         this.seen.delete(volume);
         this.used.delete(volume);
-        this.held.delete(volume);
+        this.held.get(volume)?.deleted();
+        this.inBackground(volume, 'failed to remove the receipt of a volume lease', async () => {
+          if (!this.held.has(volume)) await this.writer.receipts.forget(volume);
+        });
         this.wake();
       },
     });
-    this.cancels.push(clock.interval(CHECK_MS, () => this.check()));
+    this.cancels.push(clock.interval(CHECK_MS, () => this.held.forEach((held) => held.check())));
     return Promise.resolve();
   }
 
@@ -128,8 +102,8 @@ export class WriteLeases implements Service {
 
   /** Volumes that this node may write to now, with how often each had another holder before. */
   holding(): ReadonlyMap<string, number> {
-    const valid = [...this.held].filter(([, held]) => this.isValid(held));
-    return new Map(valid.map(([volume, { lease }]) => [volume, lease.spec?.leaseTransitions ?? 0]));
+    const valid = [...this.held].filter(([, held]) => held.isUsable);
+    return new Map(valid.map(([volume, { term }]) => [volume, term]));
   }
 
   /** Volumes that this node gave back, and nobody has taken since; with the snapshot that has all of each. */
@@ -138,7 +112,7 @@ export class WriteLeases implements Service {
     for (const lease of this.deps.leases.list()) {
       const volume = volumeOfLease(lease.metadata.name ?? '');
       const final = finalSnapshotOf(lease);
-      const isMine = lease.metadata.annotations?.[LAST_HOLDER] === this.node && !lease.spec?.holderIdentity;
+      const isMine = lastHolderOf(lease) === this.node && !lease.spec?.holderIdentity && !isIncomplete(lease);
       if (volume !== undefined && final && isMine) returned.set(volume, final);
     }
     return returned;
@@ -149,7 +123,9 @@ export class WriteLeases implements Service {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + WAIT_MS;
     for (;;) {
-      const step = await this.turns.take(volume, () => this.approach(volume));
+      const step = await this.turns.take(volume, async () =>
+        (await this.grant(volume)) ? undefined : this.approach(volume, await this.writer.read(volume), false),
+      );
       if (!step) return;
       if (step.type !== 'wait') continue;
       const left = untilMs - clock.monotonicMs();
@@ -158,27 +134,83 @@ export class WriteLeases implements Service {
     }
   }
 
-  /** Takes one step towards the right to write, and says which; none is needed when this node has it. */
-  private async approach(volume: string): Promise<Claimed | undefined> {
+  /**
+   * Takes back a volume that this node never handed over, whether a pod wants it or not: its newest writes still have to be copied.
+   * Undefined when there is nothing to take back.
+   */
+  resume(volume: string, hasAskedCopies: boolean): Promise<Claimed | undefined> {
+    return this.turns.take(volume, async () => {
+      if (this.held.has(volume)) return undefined;
+      const lease = await this.writer.read(volume);
+      if (!lease || lastHolderOf(lease) !== this.node) return undefined;
+      return lease.spec?.holderIdentity || isIncomplete(lease)
+        ? this.approach(volume, lease, hasAskedCopies)
+        : undefined;
+    });
+  }
+
+  private async grant(volume: string): Promise<boolean> {
     const held = this.held.get(volume);
-    if (held && !held.releasing && this.isValid(held) && (await this.deps.local(volume)).hasVolume) {
-      held.grant = ++this.granted;
-      this.used.add(volume);
-      return undefined;
-    }
-    const lease = await this.read(volume);
-    const now = this.deps.clock.monotonicMs();
-    const idleMs = lease ? now - this.see(volume, lease) : 0;
-    const isLastGone = this.deps.isGone(lastHolderOf(lease) ?? this.node);
-    const step = planAcquisition(lease, { node: this.node, isLastGone, ...(await this.deps.local(volume)) }, idleMs);
-    if (step.type === 'held') await this.write(volume, lease, undefined);
+    if (!held || !(await held.isReadyForPod())) return false;
+    held.grant = ++this.granted;
+    this.used.add(volume);
+    return true;
+  }
+
+  /** Takes one step towards the right to write, and says which. */
+  private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Claimed> {
+    const { clock, instance, isGone, isRemoved } = this.deps;
+    const author = await this.writer.authorOf(volume, lease);
+    const last = lastHolderOf(lease) ?? this.node;
+    const local: Local = {
+      ...(await this.deps.local(volume)),
+      node: this.node,
+      isLastGone: isGone(last),
+      isLastRemoved: isRemoved(last),
+      isOtherInstance: author !== 'self',
+      hasAskedCopies,
+    };
+    const seenMs = lease ? this.see(volume, lease) : clock.monotonicMs();
+    const idleMs = Math.max(clock.monotonicMs() - seenMs, author === 'earlier-boot' ? instance.uptimeMs() : 0);
+    const step = planAcquisition(lease, local, idleMs);
+    if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
     if (step.type !== 'take') return step;
-    const { from } = step;
     // What was written here before others had the volume must be gone first: an agent that is killed between the two would go on with it.
-    if (from) await this.deps.discard(volume);
-    const isTaken = await this.write(volume, lease, from ?? (lease && finalSnapshotOf(lease)));
-    if (isTaken && from) await this.deps.restore(volume, from);
+    if (step.from) await this.deps.discard(volume, step.from);
+    if ((await this.take(volume, lease, local)) && step.from) await this.deps.restore(volume, step.from);
     return step;
+  }
+
+  /** Begins a new term, later than `after` and than that of any snapshot here. False when somebody was faster. */
+  private async take(volume: string, lease: Lease | undefined, local: Local, after = 0): Promise<boolean> {
+    const newest = newestOf(local.snapshots);
+    const term = Math.max(termOf(lease), newest?.term ?? 0, after) + 1;
+    const lineage = local.isShared ? [] : continued(local.lineage ?? [], newest, term, this.termId());
+    const least = leastAfterTaking(lease, local, term);
+    // Its writers were stopped if the Lease was another's meanwhile. Otherwise it must not renew beside this write.
+    await this.held.get(volume)?.end(lease);
+    const askedMs = this.deps.clock.monotonicMs();
+    const written = await this.writer.hold(volume, lease, { term, lineage, least, isUnfenced: false });
+    if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
+    return written !== undefined;
+  }
+
+  /** Goes on with a Lease that this boot of the machine holds. */
+  private async adopt(volume: string, lease: Lease): Promise<HeldLease | undefined> {
+    if (this.held.has(volume) || (await this.writer.authorOf(volume, lease)) !== 'self') return this.held.get(volume);
+    return this.track(volume, lease, await this.writer.isStillUnfenced(volume, lease));
+  }
+
+  private track(volume: string, lease: Lease, isUnfenced = false): HeldLease {
+    const onEnd = () => void (this.held.get(volume) === held && this.held.delete(volume));
+    const deps = { ...this.deps, writer: this.writer, termId: () => this.termId(), onEnd };
+    const held: HeldLease = new HeldLease(deps, volume, lease, isUnfenced);
+    this.held.set(volume, held);
+    return held;
+  }
+
+  private termId(): string {
+    return safeSuffix(this.deps.random, TERM_ID_LENGTH);
   }
 
   /** Rises whenever a pod gets a volume. */
@@ -192,49 +224,62 @@ export class WriteLeases implements Service {
     if (held) held.least = least;
   }
 
+  /** The oldest snapshot from which another machine may go on. If its count is 0, no copy is known to be that new. */
+  least(volume: string): SnapshotNumber | undefined {
+    return this.held.get(volume)?.least;
+  }
+
+  /** False for an unfenced volume that is held without a majority. */
+  isRenewed(volume: string): boolean {
+    return this.held.get(volume)?.isRenewed === true;
+  }
+
+  /** Writes a new snapshot into the Lease. It may leave this machine only if this resolves with true. */
+  record(volume: string, number: SnapshotNumber): Promise<boolean> {
+    return this.held.get(volume)?.record(number) ?? Promise.resolve(false);
+  }
+
   /** From the next renewal on, the term is a later one than this: a Lease out of a backup is older than the snapshots that machines have. */
   surpass(volume: string, term: number): void {
     const held = this.held.get(volume);
-    if (held) held.term = Math.max(held.term ?? 0, term + 1);
+    if (held) held.surpass(term);
     // What only lay here since before a restore is older than what the other machine has.
     else if (this.used.has(volume))
-      this.turns
-        .take(volume, () => this.takeBack(volume, term))
-        .catch((error: unknown) => {
-          this.deps.log.warn('failed to reacquire a volume lease for a later term', {
-            volume,
-            error: errorText(error),
-          });
-        });
+      this.inBackground(volume, 'failed to reacquire a volume lease for a later term', () =>
+        this.takeBack(volume, term),
+      );
   }
 
   /** Only a holder can give what a volume has a higher number. Does nothing when another has taken it meanwhile. */
   private async takeBack(volume: string, term: number): Promise<void> {
     const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    if (!lease || !this.returned().has(volume) || !(await this.deps.local(volume)).hasVolume) return;
-    const leaseTransitions = Math.max(lease.spec?.leaseTransitions ?? 0, term);
-    await this.write(volume, { ...lease, spec: { ...lease.spec, leaseTransitions } }, finalSnapshotOf(lease));
+    if (!lease || !this.returned().has(volume)) return;
+    const local = { ...(await this.deps.local(volume)), node: this.node };
+    const step = planAcquisition(lease, local, 0);
+    if (step.type === 'take' && !step.from) await this.take(volume, lease, local, term);
   }
 
-  /** Whether this node has the newest data of the volume. */
+  /** Whether the Lease names this node, which then has the newest data of the volume unless its disk was rolled back. */
   isMine(volume: string): boolean {
     const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    const held = this.held.get(volume);
-    return lastHolderOf(lease) === this.node || (held !== undefined && this.isValid(held));
+    return lastHolderOf(lease) === this.node || this.held.get(volume)?.isValid === true;
   }
 
-  /** Does something that would harm the volume unless {@link isMine}, which does not become so meanwhile. */
-  async unlessMine(volume: string, work: () => Promise<void>): Promise<void> {
-    await this.turns.take(volume, async () => {
-      if (!this.isMine(volume)) await work();
-    });
+  /** Does something that would harm the volume unless {@link isMine}, which does not become so meanwhile. Says whether it did. */
+  unlessMine(volume: string, work: () => Promise<void>): Promise<boolean> {
+    return this.turns.take(volume, async () => !this.isMine(volume) && work().then(() => true));
+  }
+
+  /** The same unless this agent holds the Lease. */
+  unlessHeld(volume: string, work: () => Promise<void>): Promise<boolean> {
+    return this.turns.take(volume, async () => !this.held.has(volume) && work().then(() => true));
   }
 
   /** For a volume whose writers can be told only since a driver brought it here. Throws {@link VolumeError} when the right to write was lost. */
   async guard(volume: string): Promise<void> {
     const held = this.held.get(volume);
-    if (!held || !this.isValid(held)) throw new VolumeError(`the write lease of volume ${volume} was lost`);
-    await this.deps.onRenewed(volume, STOP_MS - (this.deps.clock.monotonicMs() - (held.renewedMs ?? 0)));
+    if (!held?.isValid) throw new VolumeError(`the write lease of volume ${volume} was lost`);
+    await this.deps.onRenewed(volume, held.leftMs);
   }
 
   /**
@@ -244,27 +289,18 @@ export class WriteLeases implements Service {
   release(volume: string, final: SnapshotNumber | undefined, grants = this.granted): Promise<void> {
     return this.turns.take(volume, async () => {
       const held = this.held.get(volume);
-      // A machine has other data under a number that is as high.
-      if (final && final.term < (held?.term ?? 0)) return;
-      if (held && (held.grant ?? 0) <= grants) await this.giveBack(volume, held, final);
+      if (held && held.grant <= grants) await held.release(final, true);
     });
   }
 
-  private async giveBack(volume: string, held: Held, final: SnapshotNumber | undefined): Promise<void> {
-    held.releasing = true;
-    const { lease } = held;
-    const annotations = { [LAST_HOLDER]: this.node, ...(final ? { [FINAL_SNAPSHOT]: numberText(final) } : {}) };
-    await this.deps.client.update<Lease>(LEASES, {
-      ...lease,
-      metadata: { ...lease.metadata, annotations },
-      spec: { ...lease.spec, holderIdentity: '' },
+  /** Stops the writers and lets a copy that is as new as `least` take over, although it lacks the last writes. */
+  abandon(volume: string, least: SnapshotNumber): Promise<void> {
+    return this.turns.take(volume, async () => {
+      const held = this.held.get(volume);
+      if (!held) return;
+      await this.deps.stopWriters(volume);
+      await held.release(least, false);
     });
-    this.held.delete(volume);
-    await this.deps.onReleased(volume);
-  }
-
-  private isValid({ renewedMs, stopping }: Held): boolean {
-    return !stopping && renewedMs !== undefined && this.deps.clock.monotonicMs() - renewedMs < STOP_MS;
   }
 
   /** When this version of the Lease was first seen here. */
@@ -276,98 +312,10 @@ export class WriteLeases implements Service {
     return atMs;
   }
 
-  private async read(volume: string): Promise<Lease | undefined> {
-    try {
-      return await this.deps.client.get<Lease>(LEASES, LEASE_NAMESPACE, leaseNameOf(volume));
-    } catch (error) {
-      if (isNotFound(error)) return undefined;
-      throw new VolumeError(`cannot read the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
-    }
-  }
-
-  /** Takes or renews. False when somebody was faster. */
-  private async write(volume: string, lease: Lease | undefined, least: SnapshotNumber | undefined): Promise<boolean> {
-    const { client, clock } = this.deps;
-    const askedMs = clock.monotonicMs();
-    const mine = lease?.spec?.holderIdentity === this.node;
-    const renewTime = rfc3339Micro(clock.nowMs());
-    const spec = {
-      ...lease?.spec,
-      holderIdentity: this.node,
-      leaseDurationSeconds: TAKE_MS / 1000,
-      renewTime,
-      ...(mine ? {} : { acquireTime: renewTime }),
-      leaseTransitions: Math.max(
-        (lease?.spec?.leaseTransitions ?? 0) + (mine ? 0 : 1),
-        this.held.get(volume)?.term ?? 0,
-      ),
-    };
-    const owner = this.deps.ownerOf(volume);
-    const owned = owner ? { ownerReferences: [owner] } : {};
-    const told = least ? { annotations: { ...lease?.metadata.annotations, [LEAST_SNAPSHOT]: numberText(least) } } : {};
-    let written: Lease;
-    try {
-      written = lease
-        ? await client.update<Lease>(LEASES, { ...lease, metadata: { ...lease.metadata, ...owned, ...told }, spec })
-        : await client.create<Lease>(LEASES, {
-            metadata: { namespace: LEASE_NAMESPACE, name: leaseNameOf(volume), ...owned },
-            spec,
-          });
-    } catch (error) {
-      if (isConflict(error) || isAlreadyExists(error) || isNotFound(error)) return false;
-      throw new VolumeError(`cannot acquire the write lease of volume ${volume}: ${errorText(error)}`, {
-        cause: error,
-      });
-    }
-    const leftMs = STOP_MS - (clock.monotonicMs() - askedMs);
-    // Told first: whoever writes from now on is known to be stopped.
-    if (leftMs > 0) await this.deps.onRenewed(volume, leftMs);
-    const held = this.held.get(volume);
-    if (held)
-      Object.assign(held, { lease: written, renewedMs: askedMs, releasing: false }, mine ? {} : { least: undefined });
-    else this.held.set(volume, { lease: written, renewedMs: askedMs, renewing: false, stopping: false });
-    return true;
-  }
-
-  private check(): void {
-    const now = this.deps.clock.monotonicMs();
-    for (const [volume, held] of this.held) {
-      const age = held.renewedMs === undefined ? undefined : now - held.renewedMs;
-      if (age !== undefined && age >= STOP_MS && !held.stopping) void this.lapse(volume, held);
-      if (!held.renewing && (age === undefined || age >= RENEW_MS)) void this.renew(volume, held);
-    }
-  }
-
-  private async renew(volume: string, held: Held): Promise<void> {
-    held.renewing = true;
-    try {
-      if (await this.write(volume, held.lease, held.least)) return;
-      const lease = await this.read(volume);
-      if (lease?.spec?.holderIdentity === this.node) held.lease = lease;
-      else if (this.held.get(volume) === held) {
-        this.deps.log.warn('another node took over a volume lease', {
-          volume,
-          holder: lease?.spec?.holderIdentity ?? '',
-        });
-        await this.lapse(volume, held);
-        this.held.delete(volume);
-      }
-    } catch (error) {
-      this.deps.log.debug('failed to renew a volume lease', { volume, error: errorText(error) });
-    } finally {
-      held.renewing = false;
-    }
-  }
-
-  private async lapse(volume: string, held: Held): Promise<void> {
-    held.stopping = true;
-    try {
-      await this.deps.stopWriters(volume);
-    } catch (error) {
-      this.deps.log.error('failed to fence the writers of a volume', { volume, error: errorText(error) });
-    } finally {
-      held.stopping = false;
-    }
+  private inBackground(volume: string, failure: string, work: () => Promise<unknown>): void {
+    this.turns.take(volume, work).catch((error: unknown) => {
+      this.deps.log.warn(failure, { volume, error: errorText(error) });
+    });
   }
 
   private wake(): void {

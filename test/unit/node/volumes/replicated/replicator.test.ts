@@ -14,7 +14,7 @@ import { PoolError } from '../../../../../src/node/volumes/pool/volume-pool.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
 import type { SnapshotNumber } from '../../../../../src/node/volumes/replicated/snapshot-number.js';
 import type { Snapshots } from '../../../../../src/node/volumes/replicated/snapshots.js';
-import { transferHandler } from '../../../../../src/node/volumes/replicated/transfer.js';
+import { httpTransport, transferHandler } from '../../../../../src/node/volumes/replicated/transfer.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../../src/testing/memory-client.js';
 
@@ -106,16 +106,19 @@ describe('copies of volumes', () => {
           grants: 0,
           surpass: (_, other) => (term = other + 1),
           demand: (_, number) => (least = number),
+          least: () => undefined,
+          isRenewed: () => true,
+          record: () => Promise.resolve(true),
           holding: () => new Map(returned || isLost ? [] : [['v', term]]),
           returned: () => new Map(returned ? [['v', returned]] : []),
           release: (_, final) => Promise.resolve(void (returned = final)),
         },
         snapshots: () => Promise.resolve(snapshots as Snapshots),
-        request: (to, method, path, signal) => {
+        transport: httpTransport((to, method, path, signal) => {
           if (to !== 'b') return request({ port, method, path: '/slow', ...(signal ? { signal } : {}) });
           asked += 1;
           return request({ port, method, path, ...(signal ? { signal } : {}) }).once('close', () => (asked -= 1));
-        },
+        }),
         isHere: () => Promise.resolve(true),
         used: () => Promise.resolve(new Set(isUsed ? ['v'] : [])),
         onLag: (_, ms) => Promise.resolve(void (behindMs = ms)),

@@ -6,6 +6,7 @@ import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
 import { Informer } from '../../../../../src/client/informer.js';
 import { LEASE_NAMESPACE, RENEW_MS, TAKE_MS } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import { WriteLeases } from '../../../../../src/node/volumes/replicated/write-leases.js';
+import { memoryReceipts } from '../../../../../src/testing/sim-receipts.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../../src/testing/memory-client.js';
 
@@ -24,7 +25,20 @@ describe('the right to write to a volume', () => {
     const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY] });
     const acts = { discard: done, restore: done, stopWriters: done, onRenewed: done, onReleased: done };
     const own = new WriteLeases(
-      { ...deps, ...acts, leases, local, ownerOf: () => undefined, isGone: (name) => gone.includes(name) },
+      {
+        ...deps,
+        ...acts,
+        leases,
+        local,
+        instance: { id: node, uptimeMs: () => 0 },
+        receipts: memoryReceipts(),
+        saveLineage: () => Promise.resolve(),
+        isInEveryMajority: () => false,
+        isRemoved: () => false,
+        onFenced: () => undefined,
+        ownerOf: () => undefined,
+        isGone: (name) => gone.includes(name),
+      },
       node,
     );
     await own.start();

@@ -1,0 +1,311 @@
+/** One Lease while this agent holds it: renews it, records snapshots in it, and stops the volume's writers when it runs out. */
+import type { Clock } from '../../../base/clock.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import { KeyedMutex } from '../keyed-mutex.js';
+import {
+  isRolledBack,
+  leastOf,
+  lineageOf,
+  releasedLease,
+  RENEW_MS,
+  STOP_MS,
+  termOf,
+  type Local,
+} from './lease-plan.js';
+import { isRefusal, type LeaseWriter } from './lease-writer.js';
+import { continued, withHead, type Lineage } from './lineage.js';
+import { newestOf, type SnapshotNumber } from './snapshot-number.js';
+
+export type OnDisk = Pick<Local, 'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isShared' | 'isDevice'>;
+
+export interface HeldLeaseDeps {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** What this machine has of a volume. */
+  readonly local: (volume: string) => Promise<OnDisk>;
+  readonly saveLineage: (volume: string, lineage: Lineage) => Promise<void>;
+  /** Whether every majority of the registered peers includes this machine. */
+  readonly isInEveryMajority: () => boolean;
+  /** Kills what writes to the volume here; resolves when it is dead. */
+  readonly stopWriters: (volume: string) => Promise<void>;
+  /** The writers were stopped, for this reason. */
+  readonly onFenced: (volume: string, why: string) => void;
+  /** The right to write lasts so long from now, which may be `Infinity`. */
+  readonly onRenewed: (volume: string, forMs: number) => Promise<void>;
+  readonly onReleased: (volume: string) => Promise<void>;
+}
+
+interface Deps extends HeldLeaseDeps {
+  readonly writer: LeaseWriter;
+  readonly termId: () => string;
+  readonly onEnd: () => void;
+}
+
+export class HeldLease {
+  /** What `WriteLeases.grants` was when a pod last got the volume. */
+  grant = 0;
+  /** For the next renewal to say. */
+  least: SnapshotNumber | undefined;
+  private lineage: Lineage;
+  private wantedTerm = 0;
+  /** The term whose lineage is on the disk. */
+  private savedTerm: number | undefined;
+  /** When the newest successful renewal was asked for; undefined after a restart: until there is one, the guard knows how long writers may go on. */
+  private renewedMs: number | undefined;
+  /** Undefined until the disk was compared with the Lease. Renewals do not wait for that. */
+  private found: { readonly isShared: boolean } | undefined;
+  private checking: Promise<void> | undefined;
+  private isRenewing = false;
+  private isStopping = false;
+  private isReported = false;
+  /** It may have been given back: nobody knows before the next renewal. */
+  private isReleasing = false;
+  private isOver = false;
+  private lastFailure = 'no answer';
+  private readonly writes = new KeyedMutex();
+
+  /** @param isUnfenced the Lease says so, and no write that says otherwise has been sent. */
+  constructor(
+    private readonly deps: Deps,
+    private readonly volume: string,
+    private lease: Lease,
+    private isUnfenced: boolean,
+  ) {
+    this.least = leastOf(lease);
+    this.lineage = lineageOf(lease);
+  }
+
+  get term(): number {
+    return termOf(this.lease);
+  }
+
+  /** For how long writers may go on. */
+  get leftMs(): number {
+    return this.isUnfenced ? Infinity : STOP_MS - (this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity));
+  }
+
+  get isRenewed(): boolean {
+    return this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < STOP_MS;
+  }
+
+  get isValid(): boolean {
+    return !this.isOver && !this.isStopping && this.leftMs > 0;
+  }
+
+  /** Valid, and the data here is what the Lease speaks of. */
+  get isUsable(): boolean {
+    return this.isValid && this.found !== undefined;
+  }
+
+  async isReadyForPod(): Promise<boolean> {
+    if (this.isValid) await this.checkDisk();
+    const mayWrite = () => this.isUsable && !this.isReleasing;
+    return mayWrite() && (await this.deps.local(this.volume)).hasVolume && mayWrite();
+  }
+
+  /** This agent has just begun the term. */
+  async taken(askedMs: number, isShared: boolean): Promise<void> {
+    this.found = { isShared };
+    await this.inTurn(() => this.renewed(askedMs));
+  }
+
+  /** Renews now. Throws when the API does not answer. */
+  async confirm(): Promise<void> {
+    await this.checkDisk();
+    await this.inTurn(() => this.renew());
+  }
+
+  /** To be called twice a second. */
+  check(): void {
+    const { clock, log } = this.deps;
+    const { volume, renewedMs } = this;
+    if (renewedMs !== undefined && this.leftMs <= 0 && !this.isStopping)
+      void this.fence(`its Lease could not be renewed for ${STOP_MS / 1000} s (${this.lastFailure})`);
+    if (!this.found && !this.checking) {
+      this.checkDisk().catch((error: unknown) =>
+        log.debug('failed to read a volume', { volume, error: errorText(error) }),
+      );
+    }
+    if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < RENEW_MS)) return;
+    this.isRenewing = true;
+    void this.tryToRenew().finally(() => (this.isRenewing = false));
+  }
+
+  surpass(term: number): void {
+    this.wantedTerm = Math.max(this.wantedTerm, term + 1);
+  }
+
+  async record({ term, count }: SnapshotNumber): Promise<boolean> {
+    if (this.lineage.at(-1)?.term !== term) return false;
+    this.lineage = withHead(this.lineage, count);
+    const isRecorded = () => lineageOf(this.lease).some((one) => one.term === term && one.count >= count);
+    // The first write fails if somebody has annotated the Lease.
+    for (let tries = 0; tries < 2 && !isRecorded(); tries++) if (!(await this.tryToRenew())) return false;
+    return isRecorded() && !this.isOver;
+  }
+
+  release(final: SnapshotNumber | undefined, isComplete: boolean): Promise<void> {
+    return this.inTurn(async () => {
+      // A machine has other data under a number that is as high.
+      if (this.isOver || (final && final.term < this.wantedTerm)) return;
+      const wasReleasing = this.isReleasing;
+      this.isReleasing = true;
+      try {
+        if (!(await this.deps.writer.release(this.volume, releasedLease(this.lease, final, isComplete)))) return;
+      } catch (error) {
+        if (isRefusal(error)) this.isReleasing = wasReleasing;
+        throw error;
+      }
+      this.close();
+      await this.deps.onReleased(this.volume);
+    });
+  }
+
+  /** Renews no more, because a new term is about to begin from that version of the Lease. */
+  end(lease: Lease | undefined): Promise<void> {
+    return this.inTurn(async () => {
+      if (this.isOver) return;
+      if ((await this.deps.writer.authorOf(this.volume, lease)) !== 'self') return this.lose(lease);
+      await this.armGuard();
+      this.close();
+    });
+  }
+
+  /** Whoever has the volume may create the Lease anew at once. */
+  deleted(): void {
+    this.close();
+    if (this.isUnfenced) void this.fence('its Lease was deleted');
+  }
+
+  private close(): void {
+    this.isOver = true;
+    this.deps.onEnd();
+  }
+
+  private inTurn(work: () => Promise<void>): Promise<void> {
+    return this.writes.take('', work);
+  }
+
+  private checkDisk(): Promise<void> {
+    if (this.found) return Promise.resolve();
+    return (this.checking ??= this.compareWithDisk().finally(() => (this.checking = undefined)));
+  }
+
+  private async compareWithDisk(): Promise<void> {
+    const local = await this.deps.local(this.volume);
+    if (isRolledBack(this.lease, local)) {
+      return this.inTurn(async () => {
+        if (this.isOver) return;
+        await this.fence('its data is older than what this machine had before');
+        await this.deps.writer.receipts.disown(this.volume);
+        this.close();
+      });
+    }
+    const newest = newestOf(local.snapshots);
+    // If the Lease is out of a backup, the replicator asks for a later term, which comes with a lineage.
+    if (this.lineage.length === 0 && !local.isShared && (newest?.term ?? 0) <= this.term)
+      this.lineage = continued(local.lineage ?? [], newest, this.term, this.deps.termId());
+    // A machine without the data must not get the lineage, or a backup that it loads would pass for the same data.
+    if (!newest && !local.hasVolume) this.savedTerm = this.term;
+    this.found = { isShared: local.isShared === true };
+  }
+
+  /** False when the API did not answer. */
+  private async tryToRenew(): Promise<boolean> {
+    try {
+      await this.inTurn(() => this.renew());
+      return true;
+    } catch (error) {
+      this.lastFailure = errorText((error instanceof Error && error.cause) || error);
+      this.deps.log.debug('failed to renew a volume lease', { volume: this.volume, error: errorText(error) });
+      return false;
+    }
+  }
+
+  private async renew(): Promise<void> {
+    const { clock, writer, local, termId, isInEveryMajority } = this.deps;
+    const { volume } = this;
+    if (this.isOver) return;
+    const term = Math.max(this.term, this.wantedTerm);
+    if (term > this.term && this.lineage.at(-1)?.term !== term) {
+      const { lineage = [], snapshots } = await local(volume);
+      this.lineage = continued(lineage, newestOf(snapshots.filter((one) => one.term < term)), term, termId());
+    }
+    // A driver's volume is detached from a node whose Lease has run out, so its writers always stop.
+    const isUnfenced = isInEveryMajority() && (this.found ? !this.found.isShared : this.isUnfenced);
+    if (!isUnfenced) await this.armGuard();
+    const askedMs = clock.monotonicMs();
+    const written = await writer.hold(volume, this.lease, {
+      term,
+      lineage: this.lineage,
+      least: this.least,
+      isUnfenced,
+    });
+    if (this.isOver) return;
+    if (written) {
+      this.lease = written;
+      this.isUnfenced = isUnfenced;
+      return this.renewed(askedMs);
+    }
+    const lease = await writer.read(volume);
+    if (lease && (await writer.authorOf(volume, lease)) === 'self') this.lease = lease;
+    else await this.lose(lease);
+  }
+
+  /** Before any write that removes the mark "unfenced": from then on, others may count the time. */
+  private async armGuard(): Promise<void> {
+    if (!this.isUnfenced) return;
+    const nowMs = this.deps.clock.monotonicMs();
+    await this.deps.onRenewed(this.volume, STOP_MS);
+    this.renewedMs = nowMs;
+    this.isUnfenced = false;
+  }
+
+  private async renewed(askedMs: number): Promise<void> {
+    const { clock, log, onRenewed, saveLineage } = this.deps;
+    const { volume, term } = this;
+    const leftMs = this.isUnfenced ? Infinity : STOP_MS - (clock.monotonicMs() - askedMs);
+    // Told first: whoever writes from now on is known to be stopped.
+    if (leftMs > 0) await onRenewed(volume, leftMs);
+    this.renewedMs = askedMs;
+    this.isReleasing = this.isReported = false;
+    this.lastFailure = 'no answer';
+    const lineage = lineageOf(this.lease);
+    if (!this.found || lineage.length === 0 || this.savedTerm === term) return;
+    // A pod must be able to start on a full pool, and a renewal must not wait for a slow one.
+    this.savedTerm = term;
+    saveLineage(volume, lineage).catch((error: unknown) => {
+      this.savedTerm = undefined;
+      log.debug('failed to save the lineage of a volume', { volume, error: errorText(error) });
+    });
+  }
+
+  private async lose(lease: Lease | undefined): Promise<void> {
+    if (this.isOver) return;
+    const holder = lease?.spec?.holderIdentity ?? '';
+    const isClone = holder === this.lease.spec?.holderIdentity;
+    if (holder) this.deps.log.warn('another node took over a volume lease', { volume: this.volume, holder });
+    // No pod has a volume that this agent was giving back.
+    this.isReported ||= this.isReleasing;
+    const taker = isClone ? 'another running instance of this node' : `node ${holder}`;
+    await this.fence(holder ? `${taker} holds its Lease` : 'its Lease was released or deleted');
+    await this.deps.writer.receipts.disown(this.volume);
+    this.close();
+  }
+
+  private async fence(why: string): Promise<void> {
+    const { volume } = this;
+    this.isStopping = true;
+    this.isUnfenced = false;
+    try {
+      await this.deps.stopWriters(volume);
+      if (!this.isReported) this.deps.onFenced(volume, why);
+      this.isReported = true;
+    } catch (error) {
+      this.deps.log.error('failed to fence the writers of a volume', { volume, error: errorText(error) });
+    } finally {
+      this.isStopping = false;
+    }
+  }
+}

@@ -1,0 +1,118 @@
+/** Reads and writes the Leases of volumes for one boot of one machine, and knows which versions of them are its own. */
+import { rfc3339Micro, type Clock } from '../../../base/clock.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import type { MachineInstance } from '../../../host/machine-instance.js';
+import { ApiError, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
+import type { OwnerReference } from '../../../api/object.js';
+import { LEASES } from '../../../api/resource.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Client } from '../../../client/client.js';
+import { VolumeError } from '../volume-error.js';
+import {
+  heldLease,
+  instanceOf,
+  isUnfenced,
+  LEASE_NAMESPACE,
+  leaseNameOf,
+  renewedAtOf,
+  type Tenure,
+} from './lease-plan.js';
+import { Receipts, type ReceiptStore } from './receipts.js';
+
+export interface LeaseWriterDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly instance: MachineInstance;
+  readonly receipts: ReceiptStore;
+  /** The PersistentVolume, with which the Lease goes. */
+  readonly ownerOf: (volume: string) => OwnerReference | undefined;
+}
+
+/** Who wrote a Lease that names this node: this boot (or an older release), whoever last used this disk before it, or somebody else. */
+export type Author = 'self' | 'earlier-boot' | 'other';
+
+const isOutrun = (error: unknown) => isConflict(error) || isAlreadyExists(error) || isNotFound(error);
+/** The write was not done, and will not be. */
+export const isRefusal = (error: unknown): boolean =>
+  error instanceof ApiError && (error.code < 500 || error.code === 503);
+
+export class LeaseWriter {
+  readonly receipts: Receipts;
+
+  constructor(
+    private readonly deps: LeaseWriterDeps,
+    private readonly node: string,
+  ) {
+    this.receipts = new Receipts(deps.receipts, deps.log);
+  }
+
+  async read(volume: string): Promise<Lease | undefined> {
+    try {
+      return await this.deps.client.get<Lease>(LEASES, LEASE_NAMESPACE, leaseNameOf(volume));
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw new VolumeError(`cannot read the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
+    }
+  }
+
+  /** Undefined unless this node holds the Lease. */
+  async authorOf(volume: string, lease: Lease | undefined): Promise<Author | undefined> {
+    if (lease?.spec?.holderIdentity !== this.node) return undefined;
+    const instance = instanceOf(lease);
+    if (instance === undefined) return 'self';
+    const isKnown = (await this.receipts.of(volume))?.times.includes(renewedAtOf(lease));
+    if (instance === this.deps.instance.id) return isKnown === false ? 'other' : 'self';
+    return isKnown ? 'earlier-boot' : 'other';
+  }
+
+  /** Whether a Lease of this boot is unfenced for certain, however old this version of it is. */
+  async isStillUnfenced(volume: string, lease: Lease): Promise<boolean> {
+    return isUnfenced(lease) && (await this.receipts.of(volume))?.isUnfenced === true;
+  }
+
+  /** Takes or renews. Undefined when somebody was faster. */
+  async hold(
+    volume: string,
+    lease: Lease | undefined,
+    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced'>,
+  ): Promise<Lease | undefined> {
+    const { client, clock, instance, ownerOf } = this.deps;
+    const renewTime = rfc3339Micro(clock.nowMs());
+    const atMs = Date.parse(renewTime);
+    const base = lease ?? { metadata: { namespace: LEASE_NAMESPACE, name: leaseNameOf(volume) } };
+    const next = heldLease(base, {
+      ...terms,
+      node: this.node,
+      instance: instance.id,
+      renewTime,
+      owner: ownerOf(volume),
+    });
+    await this.receipts.asking(volume, atMs, terms.isUnfenced);
+    let written: Lease;
+    try {
+      written = await (lease ? client.update<Lease>(LEASES, next) : client.create<Lease>(LEASES, next));
+    } catch (error) {
+      if (isRefusal(error) && !isOutrun(error)) this.receipts.refused(volume, atMs);
+      if (isOutrun(error)) return undefined;
+      throw new VolumeError(`cannot acquire the write lease of volume ${volume}: ${errorText(error)}`, {
+        cause: error,
+      });
+    }
+    await this.receipts.confirmed(volume, atMs, terms.isUnfenced);
+    return written;
+  }
+
+  /** False when the Lease has changed or is gone. */
+  async release(volume: string, released: Lease): Promise<boolean> {
+    await this.receipts.asking(volume, undefined, false);
+    try {
+      await this.deps.client.update<Lease>(LEASES, released);
+    } catch (error) {
+      if (isOutrun(error)) return false;
+      throw error;
+    }
+    await this.receipts.disown(volume);
+    return true;
+  }
+}

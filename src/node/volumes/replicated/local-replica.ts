@@ -1,0 +1,216 @@
+/**
+ * Every way in which other data takes the place of what this machine has of a volume. Whatever the new data does not descend from goes to
+ * the trash first, so the volume and its snapshots on one disk always form a single line.
+ */
+import type { Readable } from 'node:stream';
+import type { Clock } from '../../../base/clock.js';
+import { isNotFound } from '../../../api/errors.js';
+import { isReady } from '../../../api/readiness.js';
+import { LEASES } from '../../../api/resource.js';
+import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import { workerIdOf } from '../../../api/workers/nodes.js';
+import type { Client } from '../../../client/client.js';
+import type { Informer, Lister } from '../../../client/informer.js';
+import type { Disposal } from '../trash/trash.js';
+import { finalSnapshotOf, LEASE_NAMESPACE, leaseNameOf, lineageOf, termOf } from './lease-plan.js';
+import { descendsFrom, positionOf, type Lineage } from './lineage.js';
+import type { ReplicaDisk } from './replica-disk.js';
+import { compareNumbers, newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
+import type { FromWorker } from './snapshots.js';
+import { Refused, type CopyTransport } from './transfer.js';
+import type { WriteLeases } from './write-leases.js';
+
+export interface LocalReplicaDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly disk: ReplicaDisk;
+  readonly transport: CopyTransport;
+  readonly nodes: Lister<Node>;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly informer: Informer<Lease>;
+  readonly leases: () => Pick<WriteLeases, 'isMine' | 'unlessMine' | 'unlessHeld'>;
+  readonly stopWriters: (volume: string) => Promise<void>;
+}
+
+/** For a machine to say which snapshots it has. */
+const ASK_MS = 10_000;
+
+const staleWriter = (note: string): Disposal => ({ cause: 'set-aside', reason: 'StaleWriter', note });
+
+export class LocalReplica {
+  constructor(
+    private readonly deps: LocalReplicaDeps,
+    private readonly node: string,
+  ) {}
+
+  /** Takes in a copy, or a snapshot that a user took. Throws {@link Refused} when nothing may come. */
+  async receive(
+    volume: string,
+    number: SnapshotNumber,
+    content: Readable,
+    limits: () => Promise<FromWorker | undefined>,
+  ): Promise<void> {
+    const { informer, disk, volumes } = this.deps;
+    const leases = this.deps.leases();
+    // Until then no volume seems to be this machine's.
+    await informer.synced;
+    const lease = informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    if (leases.isMine(volume)) throw new Refused(`node ${this.node} has the volume itself`);
+    const newest = newestOf(await disk.list(volume));
+    const before = newest && newest.term > number.term;
+    // What was made here under a later holder would be overwritten by an earlier one.
+    if (before && termOf(lease) !== number.term) throw new Refused('there is a later snapshot here');
+    const fromWorker = await limits();
+    const snapshots = await disk.snapshots();
+    const isWanted = async () => {
+      const present = volumes.get('', volume);
+      // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
+      if (present ? present.metadata.deletionTimestamp !== undefined : lease !== undefined) return false;
+      if (!present && !(await disk.hasVolume(volume))) return true;
+      const current = await this.leaseWith(volume, number);
+      // The sender may have stood still in the middle, for so long that this node took over.
+      return leases.unlessMine(volume, () => this.makeWay(volume, number, current));
+    };
+    await snapshots.receive(volume, number, content, isWanted, fromWorker);
+    await snapshots.prune(volume);
+  }
+
+  /**
+   * For the last holder, whose disk was rolled back: fetches the newest snapshot that a ready machine has, if that is newer, and makes the
+   * volume from it. Resolves with that machine. Throws when one does not answer.
+   */
+  async catchUp(volume: PersistentVolume, lease: Lease): Promise<string | undefined> {
+    const { clock, disk, nodes, transport, stopWriters } = this.deps;
+    const { name = '' } = volume.metadata;
+    const best = await this.newestElsewhere(volume, lineageOf(lease));
+    const isNewer = async (number: SnapshotNumber) =>
+      (await disk.list(name)).every((own) => compareNumbers(own, number) < 0);
+    if (!best || !(await isNewer(best.number))) return undefined;
+    const { home, number } = best;
+    const sender = nodes.get('', home);
+    const fromWorker =
+      sender && workerIdOf(sender) === undefined ? undefined : { clock, bytes: capacityOf(volume).value };
+    const snapshots = await disk.snapshots();
+    const leases = this.deps.leases();
+    const isWanted = async () => {
+      const current = await this.leaseWith(name, number);
+      return leases.unlessHeld(name, async () => {
+        if (!(await isNewer(number))) throw new Refused('there is a later snapshot here');
+        await stopWriters(name);
+        await this.makeWay(name, number, current);
+      });
+    };
+    const content = await transport.fetch(home, name, number);
+    await snapshots.receive(name, number, content, isWanted, fromWorker).finally(() => content.destroy());
+    // Backups and snapshots read the volume itself, also while no pod uses it.
+    await leases.unlessHeld(name, async () => {
+      const newest = newestOf(await disk.list(name));
+      if (newest && !(await disk.hasVolume(name))) await this.restore(name, newest);
+    });
+    return home;
+  }
+
+  /** Clears away the volume, so that it can be made from this snapshot. */
+  async discard(volume: string, from: SnapshotNumber): Promise<void> {
+    await this.deps.stopWriters(volume);
+    await this.removeVolume(volume, from, `The volume was made anew from snapshot ${numberText(from)}.`);
+  }
+
+  async restore(volume: string, from: SnapshotNumber): Promise<void> {
+    const present = this.deps.volumes.get('', volume);
+    if (!present) throw new Error(`there is no PersistentVolume ${volume}`);
+    await this.deps.disk.restore(volume, from, capacityOf(present).value);
+  }
+
+  /** For a former writer to which no copy comes any more: its last writes belong where an administrator can find them. */
+  async retire(volume: string, lease: Lease): Promise<void> {
+    await this.deps.leases().unlessMine(volume, async () => {
+      if (!(await this.deps.disk.hasVolume(volume))) return;
+      await this.deps.stopWriters(volume);
+      await this.removeVolume(volume, await this.newestAncestor(volume, lease), 'Another node took over without it.');
+    });
+  }
+
+  /** A writer records a snapshot in the Lease before it sends it, but the informer may not know yet. */
+  private async leaseWith(volume: string, number: SnapshotNumber): Promise<Lease | undefined> {
+    const known = this.deps.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    if (known && termOf(known) >= number.term) return known;
+    return this.deps.client.get<Lease>(LEASES, LEASE_NAMESPACE, leaseNameOf(volume)).catch((error: unknown) => {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    });
+  }
+
+  /** Runs when all of the incoming snapshot is on the disk, and before it counts: a crash never leaves an old volume beside it. */
+  private async makeWay(volume: string, incoming: SnapshotNumber, lease: Lease | undefined): Promise<void> {
+    const { disk } = this.deps;
+    const lineage = termOf(lease) >= incoming.term ? lineageOf(lease) : [];
+    if (lineage.length > 0 && !descendsFrom(lineage, { ...incoming, id: '' }))
+      throw new Refused(`the volume has gone on without snapshot ${numberText(incoming)}`);
+    const note = `It was replaced by snapshot ${numberText(incoming)}, which does not descend from it.`;
+    const diverged = await this.diverged(volume, lineage);
+    const hadVolume = await disk.hasVolume(volume);
+    await this.removeVolume(volume, await this.newestAncestor(volume, lease), note);
+    // Oldest first: after a crash the newest is still there to be set aside.
+    for (const number of diverged) {
+      const isLast = !hadVolume && number === diverged.at(-1);
+      await disk.removeSnapshot(
+        volume,
+        number,
+        isLast ? { cause: 'set-aside', reason: 'DivergedCopy', note } : undefined,
+      );
+    }
+    await disk.saveLineage(volume, lineage);
+  }
+
+  /** Oldest first. Without a lineage in the Lease nobody can tell, and copies are replaced by number. */
+  private async diverged(volume: string, lineage: Lineage): Promise<SnapshotNumber[]> {
+    const { disk } = this.deps;
+    const own = await disk.lineageOf(volume);
+    const snapshots = (await disk.list(volume)).sort(compareNumbers);
+    const isAncestor = (number: SnapshotNumber) =>
+      lineage.length === 0 || descendsFrom(lineage, positionOf(own, number));
+    const unique = snapshots.filter(
+      (one, at) => snapshots.findIndex((other) => compareNumbers(one, other) === 0) === at,
+    );
+    // Those before an ancestor are ancestors too, even if the lineage has forgotten their terms.
+    return unique.slice(unique.findLastIndex(isAncestor) + 1);
+  }
+
+  /** The newest snapshot here, if the data that the Lease speaks of is known to descend from it. */
+  private async newestAncestor(volume: string, lease: Lease | undefined): Promise<SnapshotNumber | undefined> {
+    const { disk } = this.deps;
+    const newest = newestOf(await disk.list(volume));
+    if (!newest || !lease) return undefined;
+    const [lineage, final] = [lineageOf(lease), finalSnapshotOf(lease)];
+    if (lineage.length === 0) return final && compareNumbers(final, newest) === 0 ? newest : undefined;
+    return descendsFrom(lineage, positionOf(await disk.lineageOf(volume), newest)) ? newest : undefined;
+  }
+
+  /** The volume goes to the trash unless it is the same as `kept`, a snapshot whose data lives on. */
+  private async removeVolume(volume: string, kept: SnapshotNumber | undefined, note: string): Promise<void> {
+    const { disk } = this.deps;
+    const isKept =
+      kept !== undefined &&
+      (await disk.hasVolume(volume)) &&
+      !(await (await disk.snapshots()).hasChanged(volume, kept));
+    await disk.removeVolume(volume, isKept ? undefined : staleWriter(`It may have writes that no copy has. ${note}`));
+  }
+
+  private async newestElsewhere(volume: PersistentVolume, lineage: Lineage) {
+    const { clock, nodes, transport } = this.deps;
+    const homes = nodesOfVolume(volume).filter((home) => home !== this.node && isReady(nodes.get('', home)));
+    const abort = new AbortController();
+    const cancel = clock.timer(ASK_MS, () => abort.abort(new Error('a machine with a copy does not answer')));
+    const ask = async (home: string) =>
+      (await transport.list(home, volume.metadata.name ?? '', abort.signal)).map((number) => ({ home, number }));
+    const found = await Promise.all(homes.map(ask)).finally(cancel);
+    return found
+      .flat()
+      .filter(({ number }) => lineage.length === 0 || descendsFrom(lineage, { ...number, id: '' }))
+      .sort((a, b) => compareNumbers(a.number, b.number))
+      .at(-1);
+  }
+}

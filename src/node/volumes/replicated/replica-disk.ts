@@ -1,0 +1,109 @@
+/** A machine's disk as replication sees it. The real one is a btrfs pool with its trash, and the simulator has its own. */
+import { mkdir, open, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { renameForGood } from '../../../base/directories.js';
+import { loadingNameOf } from '../archives/volume-archives.js';
+import type { MachinePool } from '../pool/machine-pool.js';
+import { checkVolumeName, refusesWrites } from '../pool/volume-pool.js';
+import type { Disposal, Trash } from '../trash/trash.js';
+import { lineageText, parseLineage, withHead, type Lineage } from './lineage.js';
+import type { SnapshotNumber } from './snapshot-number.js';
+import type { Snapshots } from './snapshots.js';
+
+export type SnapshotStore = Pick<Snapshots, 'list' | 'take' | 'hasChanged' | 'send' | 'receive' | 'prune'>;
+
+export interface ReplicaDisk {
+  snapshots(): Promise<SnapshotStore>;
+  /** The complete snapshots of a volume. Creates no pool. */
+  list(volume: string): Promise<SnapshotNumber[]>;
+  hasVolume(volume: string): Promise<boolean>;
+  /** Whether the whole pool refuses writes. */
+  isReadOnly(): Promise<boolean>;
+  lineageOf(volume: string): Promise<Lineage>;
+  /** Atomic and durable. */
+  saveLineage(volume: string, lineage: Lineage): Promise<void>;
+  /** Makes the volume, which must not exist, from a snapshot. */
+  restore(volume: string, from: SnapshotNumber, bytes: number): Promise<void>;
+  /** Moves the volume to the trash. Without a disposal it is erased: a snapshot here must have all of it. */
+  removeVolume(volume: string, disposal: Disposal | undefined): Promise<void>;
+  /** The same for a snapshot. Without a disposal, something that descends from it must be in the trash. */
+  removeSnapshot(volume: string, number: SnapshotNumber, disposal: Disposal | undefined): Promise<void>;
+}
+
+export interface PoolReplicaDiskDeps {
+  readonly pool: MachinePool;
+  readonly trash: Pick<Trash, 'put' | 'putSnapshot' | 'eraseScratch'>;
+  readonly snapshots: () => Promise<Snapshots>;
+}
+
+export class PoolReplicaDisk implements ReplicaDisk {
+  constructor(private readonly deps: PoolReplicaDiskDeps) {}
+
+  snapshots(): Promise<Snapshots> {
+    return this.deps.snapshots();
+  }
+
+  async list(volume: string): Promise<SnapshotNumber[]> {
+    return (await this.deps.pool.hasBtrfs()) ? (await this.snapshots()).list(volume) : [];
+  }
+
+  async hasVolume(volume: string): Promise<boolean> {
+    return (await this.deps.pool.find(volume)) !== undefined;
+  }
+
+  isReadOnly(): Promise<boolean> {
+    return refusesWrites(join(this.deps.pool.mount, 'volumes'));
+  }
+
+  async lineageOf(volume: string): Promise<Lineage> {
+    if (!(await this.deps.pool.hasBtrfs())) return [];
+    const text = await readFile(join(await this.directory(volume), volume), 'utf8').catch(
+      (error: NodeJS.ErrnoException) => {
+        if (error.code === 'ENOENT') return undefined;
+        throw error;
+      },
+    );
+    return parseLineage(text);
+  }
+
+  async saveLineage(volume: string, lineage: Lineage): Promise<void> {
+    // The snapshots themselves say how far the current term has come, so the file changes once per term.
+    const text = lineageText(withHead(lineage, 0));
+    if (text === lineageText(await this.lineageOf(volume))) return;
+    const directory = await this.directory(volume);
+    if (text === '') return rm(join(directory, volume), { force: true });
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const file = await open(join(directory, `.${volume}`), 'w', 0o600);
+    try {
+      await file.writeFile(text);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await renameForGood(join(directory, `.${volume}`), join(directory, volume));
+  }
+
+  async restore(volume: string, from: SnapshotNumber, bytes: number): Promise<void> {
+    const { pool } = await this.deps.pool.btrfs();
+    await pool.restore(volume, bytes, await (await this.snapshots()).pathOf(volume, from));
+  }
+
+  async removeVolume(volume: string, disposal: Disposal | undefined): Promise<void> {
+    const { pool, trash } = this.deps;
+    if (disposal) await trash.put(volume, disposal);
+    else await pool.remove(volume);
+    // Left by an agent that was killed while it loaded an archive.
+    await trash.eraseScratch(loadingNameOf(volume));
+  }
+
+  async removeSnapshot(volume: string, number: SnapshotNumber, disposal: Disposal | undefined): Promise<void> {
+    const snapshots = await this.snapshots();
+    if (disposal) await this.deps.trash.putSnapshot(await snapshots.pathOf(volume, number), volume, disposal);
+    await snapshots.remove(volume, number);
+  }
+
+  private async directory(volume: string): Promise<string> {
+    checkVolumeName(volume);
+    return join((await this.deps.pool.btrfs()).root, 'lineages');
+  }
+}

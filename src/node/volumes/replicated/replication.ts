@@ -1,0 +1,102 @@
+/** The replication protocol of one node put together, over any disk, transport and guard. The simulator runs exactly this. */
+import type { Service } from '../../../base/lifecycle.js';
+import type { MachineInstance } from '../../../host/machine-instance.js';
+import { LEASES } from '../../../api/resource.js';
+import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Random } from '../../../base/random.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import { Informer } from '../../../client/informer.js';
+import { warnClaim } from './claim-events.js';
+import type { VolumeGuard } from './guard.js';
+import type { OnDisk } from './held-lease.js';
+import { LEASE_NAMESPACE } from './lease-plan.js';
+import { LocalReplica } from './local-replica.js';
+import { lostVolumes } from './lost-volumes.js';
+import { PoolFailover } from './pool-failover.js';
+import type { ReceiptStore } from './receipts.js';
+import type { ReplicaDisk } from './replica-disk.js';
+import { Replicator, type ReplicatorDeps } from './replicator.js';
+import { WriteLeases } from './write-leases.js';
+
+export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere'> {
+  readonly random: Random;
+  readonly events: EventRecorder;
+  readonly nodes: Informer<Node>;
+  readonly volumes: Informer<PersistentVolume>;
+  readonly disk: ReplicaDisk;
+  readonly guard: Pick<VolumeGuard, 'hold' | 'end' | 'release'>;
+  readonly receipts: ReceiptStore;
+  readonly instance: MachineInstance;
+  /** The names of the registered peers, witnesses included. Undefined on a worker, and until they are known. */
+  readonly registeredPeers: () => readonly string[] | undefined;
+}
+
+export interface Replication {
+  /** In the order to start them. */
+  readonly services: readonly Service[];
+  /** Of all Leases in kube-system. */
+  readonly informer: Informer<Lease>;
+  readonly leases: WriteLeases;
+  readonly replica: LocalReplica;
+}
+
+/** Whether the volume belongs to a CSI driver, whose data all machines reach. */
+export const isDriversVolume = (volume: PersistentVolume | undefined): boolean =>
+  (volume?.spec?.csi?.driver ?? SKEIN_DRIVER) !== SKEIN_DRIVER;
+
+export function createReplication(deps: ReplicationDeps, node: string): Replication {
+  const { disk, guard, nodes, volumes, registeredPeers } = deps;
+  const informer = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
+  const stopWriters = (volume: string) => guard.end(volume);
+  const replica = new LocalReplica({ ...deps, informer, leases: () => leases, stopWriters }, node);
+
+  async function local(name: string): Promise<OnDisk> {
+    await volumes.synced;
+    const volume = volumes.get('', name);
+    if (isDriversVolume(volume))
+      return { hasVolume: true, isShared: true, isDevice: volume?.spec?.volumeMode === 'Block', snapshots: [] };
+    // Snapshots first: an old volume leaves before a newer snapshot arrives, so the two are never seen together.
+    const snapshots = await disk.list(name);
+    const [hasVolume, lineage] = [await disk.hasVolume(name), await disk.lineageOf(name)];
+    return { hasVolume, snapshots, lineage, isReadOnly: await disk.isReadOnly() };
+  }
+
+  const leases: WriteLeases = new WriteLeases(
+    {
+      ...deps,
+      leases: informer,
+      local,
+      stopWriters,
+      saveLineage: (volume, lineage) => disk.saveLineage(volume, lineage),
+      discard: (volume, from) => replica.discard(volume, from),
+      restore: (volume, from) => replica.restore(volume, from),
+      ownerOf: (volume) => {
+        const { name = '', uid } = volumes.get('', volume)?.metadata ?? {};
+        return uid === undefined ? undefined : { apiVersion: 'v1', kind: 'PersistentVolume', name, uid };
+      },
+      // This node is there as soon as any are known.
+      isGone: (name) => nodes.get('', node) !== undefined && nodes.get('', name) === undefined,
+      isRemoved: (name) => registeredPeers()?.includes(name) === false,
+      isInEveryMajority: () => {
+        const peers = registeredPeers() ?? [];
+        return peers.includes(node) && peers.length <= 2;
+      },
+      onFenced: (volume, why) => {
+        const text = `Node ${node} stopped the containers that use volume ${volume}, because ${why}.`;
+        warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
+      },
+      onRenewed: (volume, forMs) => guard.hold(volume, forMs),
+      onReleased: (volume) => guard.release(volume),
+    },
+    node,
+  );
+  const replicator = new Replicator(
+    { ...deps, leases, snapshots: () => disk.snapshots(), isHere: (volume) => disk.hasVolume(volume) },
+    node,
+  );
+  const lost = lostVolumes({ ...deps, informer, leases, replica, local }, node);
+  const failover = new PoolFailover({ ...deps, informer, leases }, node);
+  return { services: [leases, replicator, lost, failover, informer], informer, leases, replica };
+}
