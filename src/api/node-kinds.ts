@@ -1,7 +1,7 @@
 /** Nodes that are not full skein agents on Linux, and which pods they can run. Pure. */
 import type { DeepReadonly } from './object.js';
 import type { LabelMap } from './selectors/node.js';
-import type { PodSpec } from './types/core-v1.js';
+import type { Node, PodSpec } from './types/core-v1.js';
 
 /** On nodes that are not peers, and whose Lease therefore says whether they are alive. The value says what runs them. */
 export const KUBELET_LABEL = 'skein.dev/kubelet';
@@ -14,6 +14,12 @@ export const KUBELET_NODES = Object.freeze({ namespace: 'kube-system', name: 'ku
 export const KUBELET_CLIENT_USER = 'skein:kubelet-client';
 /** Every peer's certificate has this name. On a node with an upstream kubelet, /etc/hosts resolves it to all peers. */
 export const API_HOST_NAME = 'kubernetes';
+
+/** A peer has a certificate of its own: one under its name would give the Secrets of its pods to somebody else. */
+export const isPeerNode = (node: Node | undefined): boolean =>
+  node !== undefined &&
+  node.metadata.labels?.[KUBELET_LABEL] === undefined &&
+  node.status?.nodeInfo?.kubeletVersion.includes('skein') === true;
 
 export const isUpstreamKubelet = (labels: LabelMap | undefined): boolean =>
   labels?.[KUBELET_LABEL] === UPSTREAM_KUBELET;

@@ -10,7 +10,7 @@ import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import { AUTHENTICATION_NAMESPACE } from '../../api/authentication/login.js';
 import { CONFIGMAPS } from '../../api/resource.js';
-import type { ConfigMap } from '../../api/types/core-v1.js';
+import type { ConfigMap, Node } from '../../api/types/core-v1.js';
 import type { KindRegistry } from '../../api/schema/registry.js';
 import type { AdmissionChain } from '../../security/admission/admission.js';
 import {
@@ -151,6 +151,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
   const authenticator = new Authenticator(
     [serviceAccounts.authenticator, sessions, bootstrapTokenAuthenticator({ clock, ...lookups }), oidc],
     isRevoked,
+    (name) => lookups.get('', 'nodes', '', name) as Node | undefined,
   );
   const { authorizer, followed, workerScopes } = createClusterAuthorization(store);
   writes.useAuthorizer(authorizer);

@@ -5,6 +5,9 @@
  */
 import type { PeerCertificate } from 'node:tls';
 import { unauthorized } from '../../api/errors.js';
+import { isPeerNode } from '../../api/node-kinds.js';
+import type { Node } from '../../api/types/core-v1.js';
+import { isWorkerNode, WORKERS_GROUP } from '../../api/workers/nodes.js';
 import { peerIn } from '../ca/peer-uri.js';
 import { ANONYMOUS, AUTHENTICATED_GROUP, type UserInfo } from './user.js';
 
@@ -53,16 +56,21 @@ export type TokenVerdict =
   ({ readonly authenticated: true } & TokenAnswer) | { readonly authenticated: false; readonly error: string };
 
 const UID_ATTRIBUTE = '1.3.6.1.4.1.57683.2';
+const NODE_USER = 'system:node:';
 const NOT_MINE = 'invalid bearer token';
 
 const withAuthenticated = (user: UserInfo): UserInfo =>
   user.groups.includes(AUTHENTICATED_GROUP) ? user : { ...user, groups: [...user.groups, AUTHENTICATED_GROUP] };
 
 export class Authenticator {
-  /** @param isRevoked whether that peer was removed from the cluster: its certificates count no more. */
+  /**
+   * @param isRevoked whether that peer was removed from the cluster: its certificates count no more.
+   * @param nodeOf the Node of a name, if there is one.
+   */
   constructor(
     private readonly tokens: readonly TokenAuthenticator[] = [],
     private readonly isRevoked: (peer: string) => boolean = () => false,
+    private readonly nodeOf: (name: string) => Node | undefined = () => undefined,
   ) {}
 
   /** Throws a 401 for a token that nobody recognises. The certificate wins over the token, as upstream's union does. */
@@ -71,6 +79,7 @@ export class Authenticator {
     if (certificate !== undefined && certificate.commonName !== '') {
       const { commonName, organizations, uid, fingerprint, peer } = certificate;
       if (peer !== undefined && this.isRevoked(peer)) throw unauthorized();
+      if (this.isForReusedName(certificate)) throw unauthorized();
       return withAuthenticated({
         name: commonName,
         ...(uid ? { uid } : {}),
@@ -84,6 +93,13 @@ export class Authenticator {
     const verdict = await this.review(bearerToken);
     if (!verdict.authenticated) throw unauthorized();
     return verdict.user;
+  }
+
+  /** A kubelet can get a certificate for a free node name. That must not open the Secrets of a peer or worker that takes the name later. */
+  private isForReusedName({ commonName, organizations, peer }: NonNullable<Credentials['certificate']>): boolean {
+    if (peer !== undefined || organizations.includes(WORKERS_GROUP) || !commonName.startsWith(NODE_USER)) return false;
+    const node = this.nodeOf(commonName.slice(NODE_USER.length));
+    return isPeerNode(node) || isWorkerNode(node);
   }
 
   /** Who a token stands for, when it is for one of `audiences` (absent: for the API), or why it does not count. */

@@ -1,7 +1,10 @@
 import 'reflect-metadata';
 import assert from 'node:assert/strict';
 import { webcrypto } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PemConverter, Pkcs10CertificateRequestGenerator, Name, X509Certificate } from '@peculiar/x509';
@@ -20,15 +23,20 @@ import { CERTIFICATE_REQUESTS, type Request } from '../../../src/control/control
 import { certificateSignerController } from '../../../src/control/controllers/certificates/signer.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
+import type { CertificatePem } from '../../../src/security/ca/authority.js';
 import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 
 const KEY = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 
-async function requestFor(commonName: string, organizations: readonly string[] = []) {
+async function requestFor(commonName: string, organizations: readonly string[] = [], firstName?: string) {
   const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);
   const csr = await Pkcs10CertificateRequestGenerator.create({
-    name: new Name([...organizations.map((name) => ({ O: [name] })), { CN: [commonName] }]),
+    name: new Name([
+      ...(firstName ? [{ CN: [firstName] }] : []),
+      ...organizations.map((name) => ({ O: [name] })),
+      { CN: [commonName] },
+    ]),
     keys,
     signingAlgorithm: { ...KEY, hash: 'SHA-256' },
   });
@@ -97,6 +105,12 @@ describe('certificate signing requests', function () {
       { subresource: 'approval' },
     );
   };
+  /** The HTTP status of a GET with this certificate, over a new connection. */
+  async function statusWith({ certPem: cert, keyPem: key }: CertificatePem, path: string) {
+    const request = get(cluster.url + path, { cert, key, ca: cluster.ca?.certPem, agent: false });
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    return response.resume().statusCode;
+  }
   const refused = async (work: Promise<unknown>, code: number, text: RegExp) => {
     const error = await work.then(
       () => undefined,
@@ -148,6 +162,33 @@ describe('certificate signing requests', function () {
     });
     const { status } = await until('kubelet', (one) => one.status?.certificate !== undefined);
     assert.equal(status?.conditions?.[0]?.reason, 'AutoApproved');
+  });
+
+  for (const [role, node] of Object.entries({
+    peer: { metadata: {}, status: { nodeInfo: { kubeletVersion: 'v1.36.0+skein' } } },
+    worker: { metadata: { labels: { 'skein.dev/kubelet': 'worker' } } },
+  })) {
+    it(`refuses a kubelet's certificate once a ${role} has taken its node's name`, async () => {
+      const name = `later-${role}`;
+      const identity = await cluster.ca!.issueClient({
+        commonName: `system:node:${name}`,
+        organizations: ['system:nodes'],
+      });
+      assert.equal(await statusWith(identity, `/api/v1/nodes/${name}`), 404);
+      await cluster.client.create(NODES, { ...node, metadata: { ...node.metadata, name } } as Node);
+      assert.equal(await statusWith(identity, `/api/v1/nodes/${name}`), 401);
+    });
+  }
+
+  it('gives a kubelet that asks for two common names only the one that was approved', async () => {
+    nodeClients = ['system:skein'];
+    const { request, keyPem } = await requestFor('system:node:two', ['system:nodes'], 'system:kube-controller-manager');
+    const signerName = 'kubernetes.io/kube-apiserver-client-kubelet';
+    await create('two-names', { request, signerName, usages: ['digital signature', 'client auth'] });
+    const { status } = await until('two-names', (one) => one.status?.certificate !== undefined);
+    const certPem = Buffer.from(status?.certificate ?? '', 'base64').toString();
+    assert.equal(new X509Certificate(certPem).subject, 'O=system:nodes, CN=system:node:two');
+    assert.equal(await statusWith({ certPem, keyPem }, '/api/v1/secrets'), 403);
   });
 
   it('approves no second kubelet under the name of a node, also one that is down', async () => {

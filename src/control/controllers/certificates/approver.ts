@@ -4,11 +4,12 @@
  */
 import { CertificateRequestError, parseRequest, type ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, signerProblem } from '../../../api/certificates/signers.js';
+import { isPeerNode } from '../../../api/node-kinds.js';
 import { NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
-import { isPeerNode, servingProblem } from './node-claims.js';
+import { servingProblem } from './node-claims.js';
 import { CERTIFICATE_REQUESTS, conditionOf, isIssued, withCondition, type Request } from './requests.js';
 import { isWorkerNode } from '../../../api/workers/nodes.js';
 

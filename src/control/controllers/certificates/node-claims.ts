@@ -5,7 +5,7 @@
 import { contains, parseCidr, parseIp } from '../../../base/ipv4.js';
 import type { ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { internalIps } from '../../../api/cloud-nodes.js';
-import { KUBELET_LABEL } from '../../../api/node-kinds.js';
+import { isPeerNode, KUBELET_LABEL } from '../../../api/node-kinds.js';
 import type { Node } from '../../../api/types/core-v1.js';
 
 export interface ClusterNames {
@@ -13,12 +13,6 @@ export interface ClusterNames {
   /** Addresses of the API, and the ranges of Services and pods, as IPv4 addresses or CIDR ranges. */
   readonly reserved: readonly string[];
 }
-
-/** A peer has a certificate of its own: one under its name would give the Secrets of its pods to somebody else. */
-export const isPeerNode = (node: Node | undefined): boolean =>
-  node !== undefined &&
-  node.metadata.labels?.[KUBELET_LABEL] === undefined &&
-  node.status?.nodeInfo?.kubeletVersion.includes('skein') === true;
 
 const addressesOf = (node: Node) => [
   ...internalIps(node),
