@@ -10,6 +10,7 @@ import { CONFLICT_KIND } from '../store/replication/conflict-log.js';
 import { REGISTRY_OBJECT } from '../store/replication/peer-registry.js';
 import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
 import { WATERMARK_OBJECT } from '../store/replication/watermark.js';
+import { identityOf } from './identities.js';
 import { partitionOf } from './partitions.js';
 
 /** Made by one machine at a time: the later stamp wins each part. All other kinds merge field by field. */
@@ -75,7 +76,8 @@ export function createKindPolicies(registry: Pick<KindRegistry, 'all'>): KindPol
 
 function makePolicy(registry: Pick<KindRegistry, 'all'>, group: string, resource: string): KindPolicy {
   const name = `${group}/${resource}`;
-  const more = { ...HOMES[name], isDerived: DERIVED.has(name) };
+  const identity = identityOf(name);
+  const more = { ...HOMES[name], isDerived: DERIVED.has(name), ...(identity ? { identity } : {}) };
   if (MACHINE_MADE.has(name)) return { ...REGISTER, ...more, tombstones: !FORGETTABLE.has(name) };
   let layout: Layout | undefined;
   return {

@@ -12,6 +12,23 @@ import type { ObjectKey } from './object-store.js';
  */
 export type Partition = 'replicate' | 'hold' | 'majority';
 
+/** What a merge must not mix in the objects of a kind. Paths are written as `spec.volumeName`. */
+export interface IdentityRule {
+  /**
+   * What becomes of two objects that were created under one name. `merged`: one object with the fields of both and the earlier
+   * uid. `owner`: the same with the uid of the leading side, whose dependents thus keep their owner. `whole`: one of the two.
+   */
+  readonly createdTwice: 'merged' | 'owner' | 'whole';
+  /** If two objects that were created separately conflict in one of these, one survives whole. */
+  readonly exclusive: readonly string[];
+  /** The same, but also for two versions of one object: fields that tie it to something else. A bound object is preferred. */
+  readonly bindings: readonly string[];
+  /** The fields of this version that can no longer change. If a merge would change one, this version survives whole. */
+  readonly frozen?: (value: KubeObject) => readonly string[];
+  /** Its deletion destroys data, so only a side that has seen the object can have deleted it. */
+  readonly holdsData: boolean;
+}
+
 export interface KindPolicy {
   /**
    * `document`: desired state that people and controllers share merges field by field (Automerge).
@@ -34,6 +51,8 @@ export interface KindPolicy {
   readonly withoutGuesses?: (value: KubeObject) => KubeObject;
   /** Made anew by controllers from what they observe: what a merge overrides of it is counted, and told to nobody. */
   readonly isDerived?: boolean;
+  /** Absent for kinds whose identity does not matter. */
+  readonly identity?: IdentityRule;
 }
 
 export interface KindPolicies {

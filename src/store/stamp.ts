@@ -29,6 +29,8 @@ export const writerOf = (stamp: Stamp): string => stamp.slice(16);
 /** The later of two stamps. */
 export const laterStamp = (a: Stamp, b: Stamp): Stamp => (a > b ? a : b);
 
+export const earlierStamp = (a: Stamp, b: Stamp): Stamp => (a < b ? a : b);
+
 export class StampClock {
   private ms = 0;
   private counter = 0;

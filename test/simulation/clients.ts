@@ -140,6 +140,7 @@ export class Clients {
   private moments = 0;
   private stopped = false;
   private running = 0;
+  private count = 0;
 
   constructor(
     private readonly cluster: SimCluster,
@@ -173,7 +174,14 @@ export class Clients {
 
   /** Starts `count` clients that write until {@link stop}. */
   start(count: number): void {
+    this.count = count;
     for (let i = 0; i < count; i++) void this.loop();
+  }
+
+  /** Starts them again, once they are {@link idle} after {@link stop}. */
+  resume(): void {
+    this.stopped = false;
+    this.start(this.count);
   }
 
   stop(): void {

@@ -3,6 +3,7 @@ import type { Random } from '../../src/base/random.js';
 import { seededRandom } from '../../src/base/random.js';
 import { FRAME_RANGE } from '../../src/store/replication/frame-log.js';
 import { SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { Absences } from './absences.js';
 import { checkConvergence, checkOperations, checkOrder, dump, Observer } from './checks.js';
 import { Clients, drawMix } from './clients.js';
 import { JOINING, SPLITTING, strike, WHOLE, type Fault, type FaultContext } from './faults.js';
@@ -32,9 +33,12 @@ export const CONVERGENCE_MS = 5_000;
 /** … where messages are lost all the time: each that belongs to a synchronisation costs two seconds, and there may be two. */
 const LOSSY_CONVERGENCE_MS = 10_000;
 
-/** Every eighth history each has the faults of upgrades, and of removals, too. */
-const traitOf = (seed: number): TraitName => (({ 5: 'upgrades', 7: 'removals' }) as const)[seed % 8] ?? 'none';
-export type TraitName = 'none' | 'upgrades' | 'removals';
+/** Every eighth history each has the faults of upgrades, and of removals, too; every 128th has absences of weeks. */
+function traitOf(seed: number): TraitName {
+  if (seed % 128 === 38) return 'absences';
+  return ({ 5: 'upgrades', 7: 'removals' } as const)[seed % 8] ?? 'none';
+}
+export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences';
 
 /** What of a history is otherwise, to see that its checks notice. */
 export type Breakage = Partial<Omit<SimClusterOptions, 'seed' | 'peers' | 'onLog'>> & {
@@ -107,6 +111,7 @@ export async function runHistory(
   await cluster.until(clients.prepare(cluster.peers[0] as SimPeer));
   if (name === 'upgrades') trait = new Upgrades(cluster, note, random.int(3) > 0);
   else if (name === 'removals') trait = new Removals(cluster, clients);
+  else if (name === 'absences') trait = new Absences(cluster, clients);
   const members = () => trait?.members?.() ?? cluster.peers;
   clients.start(3);
   if (whole) observer.wander(random);

@@ -13,6 +13,9 @@ import type { FieldConflict, FieldValue, Side } from './field-tree.js';
 import { fromShape, unescaped, type Layout } from './shape.js';
 
 export type { Side };
+export type OneSide = Exclude<Side, 'both'>;
+
+export const otherSide = (side: OneSide): OneSide => (side === 'ours' ? 'theirs' : 'ours');
 
 export interface ConflictValue {
   /** Absent where the field, or the object, was removed. */
@@ -148,15 +151,35 @@ export function conflictsOfParts(sides: Sides, parts: readonly Part[], kept?: 'o
     const isOverridden =
       mine !== other && (kept ? isAfter(stands === 'ours' ? other : mine) : isAfter(mine) && isAfter(other));
     if (!isOverridden) return [];
-    const yields = stands === 'ours' ? 'theirs' : 'ours';
-    return fieldChanges(partOf(sides[yields], part), partOf(sides[stands], part)).map((change): Conflict => {
-      const steps = change.path.flatMap((step) => (typeof step === 'string' ? [`f:${step}`] : []));
-      const shown = (side: 'ours' | 'theirs', value: unknown): ConflictValue => ({
-        ...(value === undefined ? {} : { value, ...ownerOf(sides[side].value, steps) }),
-        atMs: stampMs(sides[side].parts[part]),
-        side,
-      });
-      return { path: pathText(change.path), kept: shown(stands, change.new), dropped: [shown(yields, change.old)] };
-    });
+    return conflictsOfPart(sides, part, stands);
   });
+}
+
+function conflictsOfPart(sides: Sides, part: Part, stands: OneSide): Conflict[] {
+  const yields = otherSide(stands);
+  return fieldChanges(partOf(sides[yields], part), partOf(sides[stands], part)).map((change): Conflict => {
+    const steps = change.path.flatMap((step) => (typeof step === 'string' ? [`f:${step}`] : []));
+    const shown = (side: OneSide, value: unknown): ConflictValue => ({
+      ...(value === undefined ? {} : { value, ...ownerOf(sides[side].value, steps) }),
+      atMs: stampMs(sides[side].parts[part]),
+      side,
+    });
+    return { path: pathText(change.path), kept: shown(stands, change.new), dropped: [shown(yields, change.old)] };
+  });
+}
+
+/** One side's record survives whole: every field in which the other differs, its spec first. */
+export function conflictsOfLoser(sides: Sides, kept: OneSide): Conflict[] {
+  if (!sides.ours.value || !sides.theirs.value) return [conflictOfObjects(sides, kept)];
+  const system = (['uid', 'deletionTimestamp'] as const).flatMap((field): Conflict[] => {
+    const shown = (side: OneSide): ConflictValue => {
+      const { value, birth, parts } = sides[side];
+      const text = value?.metadata[field];
+      const atMs = stampMs(field === 'uid' ? birth : parts.metadata);
+      return { ...(text === undefined ? {} : { value: text }), atMs, side };
+    };
+    const [stands, yields] = [shown(kept), shown(otherSide(kept))];
+    return stands.value === yields.value ? [] : [{ path: `metadata.${field}`, kept: stands, dropped: [yields] }];
+  });
+  return [...conflictsOfPart(sides, 'spec', kept), ...system, ...conflictsOfPart(sides, 'metadata', kept)];
 }

@@ -1,6 +1,6 @@
 /**
  * Merges two records of one key that grew apart during a split. Pure, and the same whichever side calls it, except for
- * the stamp of the result.
+ * the stamp of the result. `incarnations.ts` decides first whether two records may be merged at all.
  *
  * | ours / theirs | result |
  * |---|---|
@@ -16,7 +16,14 @@ import type { KubeObject, ObjectMeta } from '../../api/object.js';
 import type { KindPolicy } from '../kind-policy.js';
 import { deepEqual, desiredOf, documentSide, type ObjectRecord } from '../record.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
-import { conflictOfField, conflictOfObjects, conflictsOfParts, type Conflict, type Sides } from './conflicts.js';
+import {
+  conflictOfField,
+  conflictOfObjects,
+  conflictsOfParts,
+  type Conflict,
+  type OneSide,
+  type Sides,
+} from './conflicts.js';
 import { AUTOMERGE, knownWhole } from './document.js';
 import { mergedOwners } from './managed-fields.js';
 import { fromShape } from './shape.js';
@@ -54,7 +61,7 @@ export function mergeRecords(
 }
 
 /** The other side deleted this one's object and has a newer of the name. */
-function replaced(sides: Sides, kept: 'ours' | 'theirs'): MergeResult {
+export function replaced(sides: Sides, kept: OneSide): MergeResult {
   const gone = kept === 'ours' ? sides.theirs : sides.ours;
   const isNews = sides.since !== NO_STAMP && gone.version > sides.since;
   return { record: sides[kept], conflicts: isNews ? [conflictOfObjects(sides, kept)] : [] };
@@ -78,11 +85,12 @@ function mergeWithTombstone(sides: Sides, version: Stamp): MergeResult {
 const knowsMore = ({ parts: live }: ObjectRecord, { parts: deleted }: ObjectRecord) =>
   live.metadata > deleted.metadata || live.spec > deleted.spec || live.status > deleted.status;
 
-function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp): MergeResult {
+/** Of two live records. The result has the uid and creation time of `identity`, by default the earlier one. */
+export function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp, identity?: OneSide): MergeResult {
   const { ours, theirs } = sides;
   const mine = ours.value as KubeObject;
   const other = theirs.value as KubeObject;
-  const elder = ours.birth <= theirs.birth ? mine : other;
+  const origin = sides[identity ?? (ours.birth <= theirs.birth ? 'ours' : 'theirs')];
   const status = ours.parts.status >= theirs.parts.status ? mine.status : other.status;
   const parts = {
     metadata: laterStamp(ours.parts.metadata, theirs.parts.metadata),
@@ -92,7 +100,7 @@ function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp): MergeResul
   const common = {
     ...ours,
     version,
-    birth: ours.birth <= theirs.birth ? ours.birth : theirs.birth,
+    birth: origin.birth,
     buried: laterStamp(ours.buried, theirs.buried),
     parts,
   };
@@ -105,7 +113,7 @@ function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp): MergeResul
         metadata: { ...base.metadata, ...deletionOf(mine, other), ...mergedOwners(mine.metadata, other.metadata) },
       },
       status,
-      identityOf(elder),
+      identityOf(origin),
     );
     const conflicts = conflictsOfParts(sides, ['metadata', 'spec', 'status']);
     return { record: preferred([ours, theirs], { ...common, value, document: undefined, pending: [] }), conflicts };
@@ -126,7 +134,7 @@ function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp): MergeResul
       },
     },
     status,
-    identityOf(elder),
+    identityOf(origin),
   );
   const conflicts = [...fieldConflicts, ...conflictsOfParts(sides, ['status'])];
   return { record: preferred(whole, { ...common, value, document, pending }), conflicts };
@@ -188,8 +196,8 @@ function sameButRevision(a: KubeObject, b: KubeObject): boolean {
   return deepEqual(bare(a), bare(b));
 }
 
-function identityOf(elder: KubeObject): Partial<ObjectMeta> {
-  const { name, namespace, uid, creationTimestamp, generateName } = elder.metadata;
+function identityOf({ value }: ObjectRecord): Partial<ObjectMeta> {
+  const { name, namespace, uid, creationTimestamp, generateName } = (value as KubeObject).metadata;
   return {
     ...(name === undefined ? {} : { name }),
     ...(namespace === undefined ? {} : { namespace }),

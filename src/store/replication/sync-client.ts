@@ -50,8 +50,8 @@ export class SyncClient {
     private readonly context: ReplicaContext,
     /** Names of the nodes in the part of the cluster that this peer comes from. */
     private readonly homes: () => readonly string[],
-    /** Until when this peer had everything in common with somebody who is in step with the sequencer. */
-    private readonly common: () => Stamp,
+    /** Until when this peer had everything in common with any, and with all, of the peers that are in step with the sequencer. */
+    private readonly common: () => { readonly withAny: Stamp; readonly withAll: Stamp },
     /** The state is now that of the sequencer's line at this position, durably. */
     private readonly onInstalled: (from: string, position: Position) => void,
     private readonly onFailure: (error: unknown) => void,
@@ -164,7 +164,7 @@ export class SyncClient {
 
   private forgotten(entries: readonly RecordState[]): (readonly [string, Stamp])[] {
     const { state, policies } = this.context;
-    const common = this.common();
+    const common = this.common().withAll;
     return entries.flatMap(([key, text]) => {
       const version = text as Stamp;
       if (this.view?.held(key)) return [];
@@ -215,7 +215,7 @@ export class SyncClient {
       wants,
       replies,
       homes: this.homes(),
-      common: this.common(),
+      common: this.common().withAny,
       buried,
       ...(next ? { next } : {}),
       last,

@@ -1,20 +1,26 @@
 /** What becomes of the records that a peer brings to a synchronisation: the sequencer's judgement, before anything is written. */
-import { conflictsAtHome } from '../crdt/conflicts.js';
-import { mergeRecords } from '../crdt/merge.js';
+import { conflictsAtHome, conflictsOfLoser, otherSide, type OneSide, type Sides } from '../crdt/conflicts.js';
+import { mergeIncarnations, type Meeting } from '../crdt/incarnations.js';
+import type { MergeResult } from '../crdt/merge.js';
 import type { KindPolicy } from '../kind-policy.js';
+import { sameEpoch } from '../log-entry.js';
 import { keyString, parseKey } from '../object-store.js';
 import { afterDelete, type ObjectRecord } from '../record.js';
-import { laterStamp, type Stamp } from '../stamp.js';
+import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
-import { wasForgotten } from './watermark.js';
+import { upToOf, wasForgotten, WATERMARK_KEY } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
 export interface SyncPeer {
   /** Until when the peer had everything in common with somebody here. */
   common: Stamp;
+  /** Until when it had everything in common with this sequencer, by the sequencer's own notes. */
+  readonly met: Stamp;
+  /** The peer's records that differ, by key. */
+  readonly offered: ReadonlyMap<string, ObjectRecord>;
   readonly buried: (readonly [key: string, version: Stamp])[];
   /** Objects that were deleted here while the peer was away longer than deletions are remembered. */
   dropped: number;
@@ -40,42 +46,96 @@ export class SyncMerger {
     const changed: ObjectRecord[] = [];
     const reports: MergeReport[] = [];
     const parts = { ours: [...newcomer.ourHomes], theirs: [...newcomer.theirHomes] };
-    const lines = this.linesOf(newcomer);
     for (const theirs of offered) {
       stamps.observe(theirs.version);
       const { group, resource } = parseKey(theirs.key);
       const ours = state.table.record(theirs.key);
       const policy = policies.policyOf(group, resource);
       if (!ours && !theirs.value && !policy.tombstones) continue;
-      if (!ours && wasForgotten(theirs.version, newcomer.common, state.collectedUpTo, policy.tombstones)) {
+      // A status does not count: a peer that boots alone writes statuses before it hears of any deletion.
+      if (!ours && wasForgotten(decidedAt(theirs), newcomer.common, state.collectedUpTo, policy.tombstones)) {
         if (theirs.value) newcomer.dropped += 1;
         continue;
       }
-      if (ours && this.isMajorityOnly(ours, theirs, policy)) {
-        const newer = lines === 0 ? compareDecisions(theirs, ours) : -lines;
-        if (newer > 0) changed.push(theirs);
-        else if (newer < 0 && wasShownLater(ours, theirs)) changed.push(ours);
-        if (newer !== 0) continue;
+      if (!ours) {
+        changed.push(theirs);
+        continue;
       }
-      const merged =
-        ours && this.livesHere(ours, policy, newcomer)
-          ? {
-              record: ours,
-              conflicts: conflictsAtHome({ ours, theirs, since: newcomer.common }, policy.withoutGuesses),
-            }
-          : mergeRecords(ours, theirs, policy, stamps.next(), newcomer.common);
-      if (merged.record !== ours || wasShownLater(ours, theirs)) changed.push(merged.record);
-      const { conflicts } = merged;
+      const { record, conflicts } = this.judge({ ours, theirs, since: newcomer.common }, policy, newcomer);
+      if (record !== ours || wasShownLater(ours, theirs)) changed.push(record);
       if (conflicts.length > 0)
         reports.push({ key: theirs.key, parts, conflicts, isDerived: policy.isDerived ?? false });
     }
     return { changed, reports };
   }
 
-  /** Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here since. */
-  buriedNow({ buried }: SyncPeer): ObjectRecord[] {
+  private judge(sides: Sides, policy: KindPolicy, newcomer: SyncPeer): MergeResult {
+    const { ours, theirs } = sides;
+    const lines = this.linesOf(newcomer);
+    if (this.isMajorityOnly(sides, newcomer)) {
+      const newer = lines === 0 ? compareDecisions(theirs, ours) : -lines;
+      // A later write of the other side is then one that ignored the policy: of an earlier build, or from before it was set.
+      const kept = newer < 0 || (lines === 0 && this.isMajorityTerm) ? 'ours' : 'theirs';
+      if (newer !== 0) return this.byMajority(sides, kept, policy, newcomer);
+    }
+    if (this.livesHere(ours, policy, newcomer)) {
+      return { record: ours, conflicts: conflictsAtHome(sides, policy.withoutGuesses) };
+    }
     const { state, stamps } = this.context;
-    return buried.flatMap(([key, version]) => {
+    const meeting: Meeting = {
+      leading: lines < 0 ? 'theirs' : 'ours',
+      seenUpTo: { ours: seenByPeer(newcomer), theirs: newcomer.common },
+      collected: laterStamp(state.collectedUpTo, upToOf(newcomer.offered.get(WATERMARK_KEY)?.value)),
+    };
+    return mergeIncarnations(sides, policy, stamps.next(), meeting);
+  }
+
+  /** This term is the newest that held a majority, so it has every write that a majority acknowledged. */
+  private get isMajorityTerm(): boolean {
+    const { registry, epoch } = this.term;
+    return registry !== undefined && sameEpoch(registry.epoch, epoch);
+  }
+
+  /** The majority's record. A pod keeps the status that its node reported, whichever side that node was on. */
+  private byMajority(sides: Sides, kept: OneSide, policy: KindPolicy, newcomer: SyncPeer): MergeResult {
+    const [winner, loser] = [sides[kept], sides[otherSide(kept)]];
+    const conflicts = this.mayBeAcknowledged(loser, winner, newcomer) ? conflictsOfLoser(sides, kept) : [];
+    if (!policy.homeOf || !winner.value || !loser.value || winner.birth !== loser.birth) {
+      return { record: winner, conflicts };
+    }
+    const { ours, theirs } = sides;
+    const isOurs = this.livesHere(ours, policy, newcomer) || ours.parts.status >= theirs.parts.status;
+    const reporter = isOurs ? ours : theirs;
+    if (reporter.parts.status === winner.parts.status) return { record: winner, conflicts };
+    const value = { ...winner.value, status: reporter.value?.status };
+    const parts = { ...winner.parts, status: reporter.parts.status };
+    return { record: { ...winner, version: this.context.stamps.next(), value, parts }, conflicts };
+  }
+
+  /**
+   * Whether a side without the majority may have acknowledged this write, because the object, or what gives it its policy, came to
+   * need a majority only during the partition.
+   */
+  private mayBeAcknowledged(loser: ObjectRecord, winner: ObjectRecord, newcomer: SyncPeer): boolean {
+    const since = seenByPeer(newcomer);
+    if (loser.key === REGISTRY_KEY || decidedAt(loser) <= since) return false;
+    const unchanged = (key: string) => {
+      const record = this.context.state.table.record(key);
+      const changedAt = laterStamp(
+        record?.parts.metadata ?? NO_STAMP,
+        newcomer.offered.get(key)?.parts.metadata ?? NO_STAMP,
+      );
+      return changedAt <= since ? record : undefined;
+    };
+    return !this.needsMajority(loser.value ? loser : winner, unchanged);
+  }
+
+  /** Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here since. */
+  buriedNow(newcomer: SyncPeer): ObjectRecord[] {
+    const { state, stamps } = this.context;
+    return newcomer.buried.flatMap(([key, version]) => {
+      // Earlier builds also list objects that they never had.
+      if (version > seenByPeer(newcomer)) return [];
       const ours = state.table.record(key);
       if (!ours?.value || ours.version !== version || this.term.isPending(key)) return [];
       return [afterDelete(ours, ours.revision, stamps.next())];
@@ -89,17 +149,22 @@ export class SyncMerger {
 
   /**
    * Of what only a majority changes there are no two versions to merge: one line has the newest, and what the other has
-   * besides was never acknowledged. What a node says of a pod that it runs is no such change, nor is a status: any part of the
-   * cluster writes it, so it does not tell which is the newest.
+   * besides was never acknowledged. A status is no such change: any part of the cluster writes it, so it does not tell which is
+   * the newest.
    */
-  private isMajorityOnly(ours: ObjectRecord, theirs: ObjectRecord, policy: KindPolicy): boolean {
+  private isMajorityOnly({ ours, theirs }: Sides, { offered }: SyncPeer): boolean {
     if (ours.key === REGISTRY_KEY) return true;
-    if (policy.homeOf && ours.value && theirs.value && ours.birth === theirs.birth) return false;
-    const { policies, state } = this.context;
-    return [ours, theirs].some(
-      ({ key, value }) =>
-        value &&
-        policies.partitionOf?.(parseKey(key), value, (other) => state.table.get(keyString(other))) === 'majority',
+    const here = (key: string) => this.context.state.table.record(key);
+    // The Namespace or owner that sets the policy may be among the records that are not merged yet.
+    const there = (key: string) => offered.get(key) ?? here(key);
+    return this.needsMajority(ours, here) || this.needsMajority(theirs, there);
+  }
+
+  private needsMajority({ key, value }: ObjectRecord, recordOf: (key: string) => ObjectRecord | undefined): boolean {
+    const { policies } = this.context;
+    return (
+      value !== undefined &&
+      policies.partitionOf?.(parseKey(key), value, (other) => recordOf(keyString(other))?.value) === 'majority'
     );
   }
 
@@ -117,10 +182,15 @@ export class SyncMerger {
 const wasShownLater = (ours: ObjectRecord, theirs: ObjectRecord) =>
   ours.key !== REGISTRY_KEY && ours.value !== undefined && theirs.revision > ours.revision;
 
-/** Positive when the first was last written, or deleted, after the second; their statuses do not count. */
+/** The stamp up to which the peer has certainly seen this side's objects: both sides' notes must say so. */
+const seenByPeer = ({ common, met }: SyncPeer): Stamp => earlierStamp(common, met);
+
+/** When the object was last written or deleted; its status does not count. */
+const decidedAt = ({ value, version, parts }: ObjectRecord): Stamp =>
+  value ? laterStamp(parts.metadata, parts.spec) : version;
+
+/** Positive when the first was decided after the second. */
 function compareDecisions(a: ObjectRecord, b: ObjectRecord): number {
-  const decided = ({ value, version, parts }: ObjectRecord) =>
-    value ? laterStamp(parts.metadata, parts.spec) : version;
-  const [one, two] = [decided(a), decided(b)];
+  const [one, two] = [decidedAt(a), decidedAt(b)];
   return one === two ? 0 : one > two ? 1 : -1;
 }

@@ -32,6 +32,7 @@ import type { LeaderTerm } from './leader-term.js';
 import { SyncMerger, type SyncPeer } from './sync-merger.js';
 import { SyncOutbox } from './sync-outbox.js';
 import { SyncSequence } from './sync-sequence.js';
+import { commonUntil } from './watermark.js';
 
 /** Records merged in one go, for how many milliseconds, and how many such slices may wait for their acknowledgement. */
 const MERGE_SLICE = 64;
@@ -66,7 +67,7 @@ interface Session extends SyncPeer {
   needsAll: boolean;
   /** It takes packed records. */
   unpacks: boolean;
-  readonly offered: ObjectRecord[];
+  readonly offered: Map<string, ObjectRecord>;
   readonly replies: LoggedReply[];
   /** Of the peer's answers, those that are not known here; undefined when it did not say which it has. */
   unknown: readonly string[] | undefined;
@@ -110,8 +111,9 @@ export class SyncServer {
       keys: new Set(),
       needsAll: false,
       unpacks: false,
-      offered: [],
+      offered: new Map(),
       common: NO_STAMP,
+      met: commonUntil(this.context.storage.current.contacts ?? {}, [peer]),
       buried: [],
       dropped: 0,
       replies: [],
@@ -252,7 +254,7 @@ export class SyncServer {
   private onOffer(peer: string, session: Session, message: SyncMessage & { t: 'sync-offer' }): void {
     for (const bytes of message.records) {
       const record = decodeRecord(bytes, this.context.storage.formats);
-      session.offered.push(record);
+      session.offered.set(record.key, record);
       if (record.key === REGISTRY_KEY) session.registry = record;
       session.keys.add(record.key);
     }
@@ -274,8 +276,9 @@ export class SyncServer {
   }
 
   private async mergeAndInstall(peer: string, session: Session): Promise<void> {
-    const objects = session.offered.filter(({ key }) => key !== REGISTRY_KEY);
-    const registry = session.offered.filter(({ key }) => key === REGISTRY_KEY);
+    const offered = [...session.offered.values()];
+    const objects = offered.filter(({ key }) => key !== REGISTRY_KEY);
+    const registry = offered.filter(({ key }) => key === REGISTRY_KEY);
     if (!(await this.mergeAll(peer, session, objects))) return;
     await this.term.merge(this.merger.buriedNow(session), []);
     if (this.sessions.get(peer) !== session) return;

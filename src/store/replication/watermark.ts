@@ -7,7 +7,7 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import { keyString, type ObjectKey } from '../object-store.js';
-import { laterStamp, NO_STAMP, stampMs, type Stamp } from '../stamp.js';
+import { earlierStamp, laterStamp, NO_STAMP, stampMs, type Stamp } from '../stamp.js';
 
 export interface Watermark extends KubeObject {
   readonly upTo: Stamp;
@@ -41,6 +41,14 @@ const LAG_MS = 5_000;
 export function commonUntil(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
   const last = others.map((peer) => contacts[peer] ?? NO_STAMP).reduce(laterStamp, NO_STAMP);
   return last === NO_STAMP ? NO_STAMP : stampAt(stampMs(last) - LAG_MS);
+}
+
+/**
+ * Until when a peer had everything in common with each of `others`. One that returned from the peer's own partition a moment ago
+ * was in contact until now, but the objects that it received from the rest were never here.
+ */
+export function commonWithAll(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
+  return others.length === 0 ? NO_STAMP : others.map((peer) => commonUntil(contacts, [peer])).reduce(earlierStamp);
 }
 
 /** Whether what one side has, and the other has not, was deleted there and the deletion forgotten. */

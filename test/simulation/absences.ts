@@ -1,0 +1,182 @@
+/**
+ * Peers that are away for weeks, switched off or in a partition of their own, while names are deleted and used again after their
+ * tombstones have expired. Afterwards each name must show exactly the incarnation that is due, never a mixture of two.
+ */
+import type { KubeObject } from '../../src/api/object.js';
+import { upToOf, WATERMARK_OBJECT } from '../../src/store/replication/watermark.js';
+import { stampMs } from '../../src/store/stamp.js';
+import type { SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import { configMap, keyOf, NAMESPACE, requestOf, type Clients } from './clients.js';
+import { bringDown, bringUp, type Fault, type FaultContext } from './faults.js';
+import type { Trait } from './trait.js';
+
+const DAY_MS = 24 * 3_600_000;
+/** Peers note their contacts with every state that they broadcast; this covers that, and writing the note. */
+const CONTACT_MS = 1_500;
+const CLAIMS = 'persistentvolumeclaims';
+
+type Part = Parameters<typeof requestOf>[1];
+type Content = KubeObject & { readonly data?: object; readonly spec?: { readonly volumeName?: string } };
+
+/** A claim that is bound to `volumeName`. */
+export const claim = (name: string, volumeName?: string) => ({
+  apiVersion: 'v1',
+  kind: 'PersistentVolumeClaim',
+  metadata: { name, namespace: NAMESPACE },
+  spec: {
+    accessModes: ['ReadWriteOnce'],
+    resources: { requests: { storage: '1Gi' } },
+    ...(volumeName === undefined ? {} : { volumeName }),
+  },
+});
+
+/** What tells one incarnation from another, and from a mixture. */
+const essence = (object: Content | undefined): string =>
+  object ? `${object.metadata.uid} ${object.spec?.volumeName ?? JSON.stringify(object.data)}` : 'nothing';
+
+export class Absences implements Trait {
+  readonly problems: string[] = [];
+  readonly faults: readonly Fault[] = [{ weight: 40, run: (context) => this.absence(context) }];
+  readonly wholeFaults: readonly Fault[] = [];
+  private sequence = 0;
+  /** The incarnations that a name may show in the end, by `resource/name`. */
+  private readonly due = new Map<string, readonly (Content | undefined)[]>();
+
+  constructor(
+    private readonly cluster: SimCluster,
+    private readonly clients: Clients,
+  ) {}
+
+  beforeMending(): void {}
+
+  isDone(): boolean {
+    return true;
+  }
+
+  finish(): void {
+    const { replica } = this.cluster.peers[0] as SimPeer;
+    for (const [key, allowed] of this.due) {
+      const [resource = '', name = ''] = key.split('/');
+      const shown = essence(replica.get(keyOf(resource, name)) as Content | undefined);
+      if (!allowed.map(essence).includes(shown)) {
+        this.problems.push(`${key} is ${shown}, and should be ${allowed.map(essence).join(' or ')}`);
+      }
+      const loser = allowed.length > 1 ? allowed.find((one) => essence(one) !== shown) : undefined;
+      const dropped = replica.conflicts.flatMap(({ conflict }) => conflict.dropped.map(({ value }) => value));
+      if (loser && !dropped.includes(loser.spec?.volumeName)) this.problems.push(`no conflict names ${essence(loser)}`);
+    }
+  }
+
+  private async absence(context: FaultContext): Promise<void> {
+    const { cluster, random, note } = context;
+    await this.calm(context);
+    const peers = cluster.peers.map((peer) => [random.next(), peer] as const).toSorted(([a], [b]) => a - b);
+    const count = 1 + random.int(Math.max(1, Math.floor((peers.length - 1) / 2)));
+    const [away, rest] = [peers.slice(0, count), peers.slice(count)].map((side) => side.map(([, peer]) => peer)) as [
+      [SimPeer, ...SimPeer[]],
+      [SimPeer, ...SimPeer[]],
+    ];
+    const isOff = random.int(2) === 0;
+    const round = ++this.sequence;
+    const names = [CLAIMS, 'configmaps', CLAIMS, 'configmaps'].map((resource, i) => ({
+      key: `${resource}/reused-${round}-${i}`,
+      through: isOff || random.int(2) === 0 ? rest[0] : away[0],
+      isReused: random.int(4) > 0,
+    }));
+    for (const { key } of names) await this.create(rest[0], key);
+    await this.shareEverything();
+
+    note(`absence ${away.map(({ id }) => id).join('')} ${isOff ? 'off' : 'cut'}`);
+    if (isOff) for (const peer of away) await bringDown(context, peer);
+    cluster.network.partition([away, rest].map((side) => side.map(({ id }) => id)));
+    const sides = isOff ? [rest] : [rest, away];
+    await this.until(() => sides.every((side) => cluster.isWhole(side)));
+    this.clients.resume();
+    for (const { key, through } of names) await this.remove(through, key);
+    for (const side of sides) await this.create(side[0], `configmaps/own-${round}-${side[0].id}`);
+    await this.forget(sides, 10 * DAY_MS);
+    for (const { key, through, isReused } of names) if (isReused) await this.create(through, key);
+    if (!isOff) {
+      const key = `${CLAIMS}/twice-${round}`;
+      const [first, second] = random.int(2) === 0 ? [rest[0], away[0]] : [away[0], rest[0]];
+      this.due.set(key, [await this.create(first, key), await this.create(second, key)]);
+    }
+    await this.forget(sides, 11 * DAY_MS);
+
+    // One after the other: the second was in contact with the first until a moment ago.
+    for (const [i, peer] of away.entries()) {
+      await bringUp(context, peer);
+      const back = [...rest, ...away.slice(0, i + 1)];
+      cluster.network.heal();
+      cluster.network.partition([back, away.slice(i + 1)].map((side) => side.map(({ id }) => id)));
+      await this.until(() => cluster.isWhole(back));
+    }
+    cluster.network.heal();
+  }
+
+  /** Ends every other fault, and stops the clients. */
+  private async calm(context: FaultContext): Promise<void> {
+    const { cluster } = context;
+    this.clients.stop();
+    cluster.network.heal();
+    for (const peer of cluster.peers) {
+      cluster.network.slow(peer.id, 0);
+      peer.disk.free();
+      await bringUp(context, peer);
+    }
+    await this.until(() => this.clients.idle && cluster.isSettled());
+  }
+
+  /** Lets enough time pass that every peer knows, also on its disk, that the others have all it has. */
+  private async shareEverything(): Promise<void> {
+    const { cluster } = this;
+    for (const peer of cluster.peers) peer.jump(3_600_000);
+    await cluster.clock.sleep(CONTACT_MS);
+    for (const peer of cluster.peers) await this.create(peer, `configmaps/noted-${++this.sequence}`);
+    await cluster.clock.sleep(CONTACT_MS);
+    // The notes were written without fsync, which the next write makes up for.
+    await this.create(cluster.peers[0] as SimPeer, `configmaps/noted-${++this.sequence}`);
+    await this.until(() => cluster.isSettled());
+  }
+
+  /** Lets time pass until each of the sides has forgotten its deletions so far. */
+  private async forget(sides: readonly (readonly [SimPeer, ...SimPeer[]])[], ms: number): Promise<void> {
+    for (const [peer] of sides) {
+      const key = `configmaps/passing-${++this.sequence}`;
+      await this.create(peer, key);
+      await this.remove(peer, key);
+    }
+    const untilMs = (sides[0]?.[0].life?.clock.nowMs() ?? 0) + DAY_MS;
+    for (const peer of this.cluster.peers) peer.jump(ms);
+    const collectedMs = ({ replica }: SimPeer) => stampMs(upToOf(replica.get(WATERMARK_OBJECT)));
+    await this.until(() => sides.flat().every((peer) => collectedMs(peer) > untilMs));
+  }
+
+  private async create(peer: SimPeer, key: string): Promise<Content> {
+    const [resource = '', name = ''] = key.split('/');
+    const mark = `v${++this.sequence}`;
+    const object = resource === CLAIMS ? claim(name, mark) : configMap(name, { [mark]: '' });
+    const created = await this.write(peer, { verb: 'create', resource, name: '', object });
+    this.due.set(key, [created]);
+    return created;
+  }
+
+  private async remove(peer: SimPeer, key: string): Promise<void> {
+    const [resource = '', name = ''] = key.split('/');
+    const object = { metadata: { finalizers: null } };
+    if (resource === CLAIMS) await this.write(peer, { verb: 'patch', patch: 'merge', resource, name, object });
+    await this.write(peer, { verb: 'delete', resource, name });
+    this.due.set(key, [undefined]);
+  }
+
+  private async write(peer: SimPeer, part: Part): Promise<Content> {
+    const id = `absence-${++this.sequence}`;
+    const reply = await peer.replica.write(id, requestOf(id, part));
+    if (reply.code >= 300) throw new Error(`${part.verb} ${part.resource}: ${JSON.stringify(reply.body)}`);
+    return reply.body as Content;
+  }
+
+  private async until(condition: () => boolean): Promise<void> {
+    while (!condition()) await this.cluster.clock.sleep(50);
+  }
+}
