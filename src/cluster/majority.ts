@@ -8,8 +8,10 @@ import { ApiError } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
 import type { KindPolicies, Partition } from '../store/kind-policy.js';
 import type { ObjectKey, WriteExecutor, WriteReply, WriteTransaction } from '../store/object-store.js';
+import { deepEqual, desiredOf } from '../store/record.js';
 import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from '../store/replication/peer-registry.js';
 import { majorityState, withoutMajority, type MajorityState } from './majority-state.js';
+import { stricter } from './partitions.js';
 import { removePeer, type PeerRemoval } from './peer-removal.js';
 
 /** How soon a refused client may try again, in seconds. */
@@ -127,9 +129,8 @@ class Guard implements WriteTransaction {
 
   private check(key: ObjectKey, before: KubeObject | undefined, after: KubeObject | undefined): void {
     this.wrote = true;
-    if (this.request.subresource === 'status') return;
     const partition = this.strictest(key, before, after);
-    if (partition === 'replicate') return;
+    if (partition === 'replicate' || this.isStatus(key, before, after)) return;
     if (partition === 'majority') {
       this.needed = true;
       if (!this.majority.held) this.refuse(key, `${withoutMajority(this.majority)}: it may read this, not change it`);
@@ -143,15 +144,23 @@ class Guard implements WriteTransaction {
     this.held = true;
   }
 
+  /** Any partition may report a status. Labels and annotations are no status, although that subresource lets some kinds change them. */
+  private isStatus(key: ObjectKey, before: KubeObject | undefined, after: KubeObject | undefined): boolean {
+    const { subresource, resource } = this.request;
+    // Admission counts the usage of a quota in the transaction of the object that it admits.
+    const isUsage = key.group === '' && key.resource === 'resourcequotas' && resource !== key.resource;
+    if (subresource !== 'status' && !isUsage) return false;
+    if (!before || !after) return !isUsage;
+    return deepEqual(desiredOf(before)['metadata'], desiredOf(after)['metadata']);
+  }
+
   /** The policy of what was and of what will be: neither an annotation nor its removal gets around the other. */
   private strictest(key: ObjectKey, before: KubeObject | undefined, after: KubeObject | undefined): Partition {
     const get = (other: ObjectKey) => this.inner.get(other);
     const of = (object: KubeObject | undefined) =>
       (object && this.policies.partitionOf?.(key, object, get)) ?? 'replicate';
     const one = of(before);
-    const two = after === before ? one : of(after);
-    if (one === 'majority' || two === 'majority') return 'majority';
-    return one === 'hold' || two === 'hold' ? 'hold' : 'replicate';
+    return after === before ? one : stricter(one, of(after));
   }
 
   private get majority(): MajorityState {

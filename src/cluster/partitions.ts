@@ -1,11 +1,13 @@
 /**
  * What a part of the cluster without a majority of the registered peers may do to each object: by kind, and by the annotation
- * `skein.dev/partition` on the object or on what controls it.
+ * `skein.dev/partition` on the object or on what controls it. The annotation on a Namespace or a CustomResourceDefinition
+ * makes the policy of its objects stricter, never weaker.
  *
  * | objects | policy |
  * |---|---|
  * | Leases | `majority`: programs elect leaders by them |
  * | the Leases `skein-*` in kube-system, those in kube-node-lease | `replicate`: each tells of one part, or of one node |
+ * | ConfigMaps and Endpoints that are leader locks | `majority` |
  * | StatefulSets, the pods they control, the claims their templates name | `majority`: their names are identities |
  * | everything else | `replicate` |
  */
@@ -13,6 +15,7 @@ import { ownValue } from '../base/own-value.js';
 import type { KubeObject } from '../api/object.js';
 import type { Partition } from '../store/kind-policy.js';
 import type { ObjectKey } from '../store/object-store.js';
+import { isLeaderLock } from './leader-locks.js';
 
 export const PARTITION_ANNOTATION = 'skein.dev/partition';
 
@@ -24,6 +27,17 @@ const BY_KIND: Readonly<Record<string, Partition>> = {
 /** Leases of which each has one writer that says something of itself. */
 const OWN_LEASES = new Set(['kube-system/skein-api', 'kube-system/skein-scheduler', 'kube-system/skein-controllers']);
 const NODE_LEASES = 'kube-node-lease';
+
+/** Namespaces that pass on no policy: the agents of every partition must be able to write there. */
+const SYSTEM_NAMESPACES = new Set(['kube-system', NODE_LEASES]);
+
+/** Kinds that inherit no policy: a partition must go on reporting, and routing to the pods that it can reach. */
+const OBSERVATIONS = new Set(['/events', 'events.k8s.io/events', '/endpoints', 'discovery.k8s.io/endpointslices']);
+
+const STRICTNESS: readonly Partition[] = ['replicate', 'hold', 'majority'];
+
+export const stricter = (a: Partition, b: Partition): Partition =>
+  STRICTNESS.indexOf(a) >= STRICTNESS.indexOf(b) ? a : b;
 
 /** What controls pods, and is controlled itself. */
 const CONTROLLERS: Readonly<Record<string, { readonly group: string; readonly resource: string }>> = {
@@ -38,29 +52,49 @@ const CONTROLLERS: Readonly<Record<string, { readonly group: string; readonly re
 /** A Deployment's ReplicaSet's pod; a CronJob's Job's pod. */
 const MAX_OWNERS = 3;
 
+const DEFINITIONS = { group: 'apiextensions.k8s.io', resource: 'customresourcedefinitions', namespace: '' };
+
 type Get = (key: ObjectKey) => KubeObject | undefined;
 
 /** Pure but for `get`, which reads the state in which the object stands. */
 export function partitionOf(key: ObjectKey, object: KubeObject, get: Get): Partition {
-  const { group, resource, namespace, name } = key;
   const chosen = annotated(object);
   if (chosen) return chosen;
-  if (group === '' && resource === 'pods') return ofPod(object, namespace, get);
-  if (group === '' && resource === 'persistentvolumeclaims') return ofClaim(key, get);
-  if (resource === 'leases' && (namespace === NODE_LEASES || OWN_LEASES.has(`${namespace}/${name}`)))
-    return 'replicate';
-  return BY_KIND[`${group}/${resource}`] ?? 'replicate';
+  const kind = `${key.group}/${key.resource}`;
+  const inherited = OBSERVATIONS.has(kind) ? 'replicate' : inheritedBy(key, get);
+  if (kind === '/pods') return ofControlled(object, key.namespace, inherited, get);
+  if (kind === '/persistentvolumeclaims') return ofClaim(key, get) ?? inherited;
+  const own = ofKind(kind, key, object);
+  // A Deployment or CronJob that opts out of its Namespace's policy takes its ReplicaSets or Jobs along.
+  const isControlled = inherited !== 'replicate' && (kind === 'apps/replicasets' || kind === 'batch/jobs');
+  return isControlled ? ofControlled(object, key.namespace, inherited, get) : stricter(own, inherited);
 }
 
-function annotated({ metadata }: KubeObject): Partition | undefined {
-  const text = metadata.annotations?.[PARTITION_ANNOTATION];
+function ofKind(kind: string, { resource, namespace, name }: ObjectKey, object: KubeObject): Partition {
+  if (kind === '/configmaps' || kind === '/endpoints') return isLeaderLock(name, object) ? 'majority' : 'replicate';
+  if (resource === 'leases' && (namespace === NODE_LEASES || OWN_LEASES.has(`${namespace}/${name}`)))
+    return 'replicate';
+  return BY_KIND[kind] ?? 'replicate';
+}
+
+function annotated(object: KubeObject | undefined): Partition | undefined {
+  const text = object?.metadata.annotations?.[PARTITION_ANNOTATION];
   return text === 'replicate' || text === 'hold' || text === 'majority' ? text : undefined;
 }
 
-/** As what controls it, or what controls that. */
-function ofPod(pod: KubeObject, namespace: string, get: Get): Partition {
-  let owned = pod;
-  let kind: Partition = 'replicate';
+/** The stricter of the policies that the object's Namespace and CustomResourceDefinition carry. */
+function inheritedBy({ group, resource, namespace }: ObjectKey, get: Get): Partition {
+  const hasHome = namespace !== '' && !SYSTEM_NAMESPACES.has(namespace);
+  const home = hasHome ? get({ group: '', resource: 'namespaces', namespace: '', name: namespace }) : undefined;
+  // The group of a custom resource always contains a dot.
+  const definition = group.includes('.') ? get({ ...DEFINITIONS, name: `${resource}.${group}` }) : undefined;
+  return stricter(annotated(home) ?? 'replicate', annotated(definition) ?? 'replicate');
+}
+
+/** As what controls it, or what controls that; `inherited` if none of them says more. */
+function ofControlled(object: KubeObject, namespace: string, inherited: Partition, get: Get): Partition {
+  let owned = object;
+  let kind = inherited;
   for (let i = 0; i < MAX_OWNERS; i++) {
     const owner = owned.metadata.ownerReferences?.find(({ controller }) => controller);
     const place = owner && ownValue(CONTROLLERS, owner.kind);
@@ -75,15 +109,15 @@ function ofPod(pod: KubeObject, namespace: string, get: Get): Partition {
   return kind;
 }
 
-/** `<template>-<set>-<ordinal>`: the longest name of a set that there is tells which. */
-function ofClaim({ namespace, name }: ObjectKey, get: Get): Partition {
+/** `<template>-<set>-<ordinal>`: the longest name of a set that there is tells which. Undefined for any other claim. */
+function ofClaim({ namespace, name }: ObjectKey, get: Get): Partition | undefined {
   const parts = name.split('-');
-  if (parts.length < 3 || !/^\d+$/.test(parts.at(-1) ?? '')) return 'replicate';
+  if (parts.length < 3 || !/^\d+$/.test(parts.at(-1) ?? '')) return undefined;
   for (let i = 1; i < parts.length - 1; i++) {
     const set = get({ group: 'apps', resource: 'statefulsets', namespace, name: parts.slice(i, -1).join('-') });
     const templates = (set?.spec as { volumeClaimTemplates?: readonly KubeObject[] } | undefined)?.volumeClaimTemplates;
     if (!set || !templates?.some(({ metadata }) => metadata.name === parts.slice(0, i).join('-'))) continue;
     return annotated(set) ?? 'majority';
   }
-  return 'replicate';
+  return undefined;
 }

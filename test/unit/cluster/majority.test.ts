@@ -61,6 +61,53 @@ describe('what a part without a majority may change', () => {
     assert.equal(policy(at('', 'pods', 'p'), object('p', { ownerReferences: owner('ReplicaSet', 'web-1') })), 'hold');
   });
 
+  it('recognises the leader locks of other programs in ConfigMaps and Endpoints', () => {
+    const labels = { app: 'pg', 'cluster-name': 'pg' };
+    const locks: KubeObject[] = [
+      object('x', { annotations: { 'control-plane.alpha.kubernetes.io/leader': '{}' } }),
+      object('pg', { annotations: { acquireTime: 't', renewTime: 't', ttl: '30' } }),
+      object('pg-config', { labels: { version: 'pg' }, annotations: { initialize: '' } }),
+      object('pg-0-sync', { labels, annotations: { leader: 'a', sync_standby: 'b' } }),
+      object('pg-failover', { labels, annotations: { member: 'b' } }),
+      object('pg-failover', { labels }),
+      object('operator-lock', { ownerReferences: owner('Pod', 'operator-1') }),
+    ];
+    const others: KubeObject[] = [
+      object('web-config', { labels: { app: 'web' } }),
+      object('web-config', { annotations: { config: 'x' } }),
+      { ...object('pg-config', { labels }), data: { 'postgresql.conf': '' } } as KubeObject,
+      object('team', { annotations: { leader: 'somebody' } }),
+      object('pg', { annotations: { acquireTime: 't', renewTime: 't', [ANNOTATION]: 'replicate' } }),
+    ];
+    for (const resource of ['configmaps', 'endpoints']) {
+      const of = (value: KubeObject) => policy(at('', resource, value.metadata.name ?? ''), value);
+      for (const value of locks) assert.equal(of(value), 'majority', JSON.stringify(value));
+      for (const value of others) assert.equal(of(value), 'replicate', JSON.stringify(value));
+    }
+  });
+
+  it('follows a Namespace or a CustomResourceDefinition, but only to a stricter policy', () => {
+    const marked = (value: string) => object('x', { annotations: { [ANNOTATION]: value } });
+    const of = (group: string, resource: string, namespace = 'default', value = object('x')) =>
+      policy(at(group, resource, 'x', namespace), value);
+    for (const name of ['default', 'kube-system']) put(at('', 'namespaces', name, ''), marked('majority'));
+    for (const resource of ['configmaps', 'pods', 'persistentvolumeclaims']) assert.equal(of('', resource), 'majority');
+    for (const resource of ['events', 'endpoints']) assert.equal(of('', resource), 'replicate');
+    assert.equal(of('discovery.k8s.io', 'endpointslices'), 'replicate');
+    assert.equal(of('', 'configmaps', 'other'), 'replicate');
+    assert.equal(of('', 'configmaps', 'kube-system'), 'replicate');
+    assert.equal(of('', 'configmaps', 'default', marked('replicate')), 'replicate');
+    put(at('apps', 'deployments', 'web'), marked('replicate'));
+    const owned = object('x', { ownerReferences: owner('Deployment', 'web') });
+    assert.equal(of('apps', 'replicasets', 'default', owned), 'replicate');
+
+    put(at('apiextensions.k8s.io', 'customresourcedefinitions', 'locks.example.com', ''), marked('majority'));
+    assert.deepEqual([of('example.com', 'locks', ''), of('example.com', 'others', '')], ['majority', 'replicate']);
+    put(at('', 'namespaces', 'other', ''), marked('replicate'));
+    assert.equal(of('example.com', 'locks', 'other'), 'majority');
+    assert.equal(of('coordination.k8s.io', 'leases', 'other'), 'majority');
+  });
+
   it('counts pods and claims of a StatefulSet as its identity', () => {
     const pod = object('db-0', { ownerReferences: owner('StatefulSet', 'db') });
     assert.equal(policy(at('', 'pods', 'db-0'), pod), 'majority', 'also when the set is gone');
