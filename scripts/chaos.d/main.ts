@@ -6,13 +6,17 @@ import { noHostsReason } from '../../test/e2e/harness/lab.js';
 import { Database, ENGINES } from './database.js';
 import { resultText, ROUNDS, runRounds, type Round } from './federation/rounds.js';
 import { BACKENDS } from './federation/shop.js';
+import { PATRONI_FAULTS, type PatroniFaultName } from './patroni/faults.js';
+import { PatroniRun, patroniText } from './patroni/run.js';
 import { FAULT_KINDS, FAULT_TEXTS, type FaultKind } from './plan.js';
+import { postgres } from './postgres.js';
 import { ChaosRun } from './run.js';
 import { patientLimits, verdictText } from './verdict.js';
 
 const HELP = `usage: scripts/chaos [--for 10m] [--seed N] [--hosts 3] [--faults kill,cut,…] [--lasts 3s-12s] [--patience N]
                      [--database file] [--sites] [--out FILE]
        scripts/chaos --federation [--hosts 3] [--faults power,…] [--patience N] [--database postgres] [--out FILE]
+       scripts/chaos --patroni [--for 10m] [--seed N] [--faults isolate,…] [--patience N] [--strict] [--out FILE]
 
 Runs a real cluster on hosts of its own (scripts/lab) under faults, while clients write, watch and call a Service through every
 peer, and a database commits rows on a volume with copies; then says what was promised and not kept. Exit code 1 when that is anything.
@@ -36,6 +40,14 @@ ${Object.entries(ROUNDS)
   .map(([round, text]) => `  ${round.padEnd(8)} ${text}`)
   .join('\n')}
 
+With --patroni, three hosts run config/examples/postgresql, and no acknowledged commit may be lost. Power cuts drop unsynced data.
+synchronous_mode_strict is off unless you pass --strict, so that only Patroni's lock stops an isolated primary. Needs psql, python3,
+and debootstrap for the first image. The faults:
+
+${Object.entries(PATRONI_FAULTS)
+  .map(([name, { text, seconds }]) => `  ${name.padEnd(8)} ${text} for ${seconds} s`)
+  .join('\n')}
+
 Needs root, Docker Engine and iptables. SKEIN_E2E_LAB names the lab it makes (chaos); logs of agents
 stay where a promise was broken, or in SKEIN_E2E_LOGS.
 `;
@@ -56,6 +68,8 @@ const { values } = parseArgs({
     patience: { type: 'string', default: '1' },
     database: { type: 'string' },
     federation: { type: 'boolean', default: false },
+    patroni: { type: 'boolean', default: false },
+    strict: { type: 'boolean', default: false },
     out: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
   },
@@ -71,7 +85,9 @@ if (forMs === undefined) stopWith(`chaos: --for is not a duration such as 10m: $
 if (!Number.isInteger(seed)) stopWith('chaos: --seed must be a whole number\n', 2);
 const leastHosts = values.federation ? 1 : 2;
 if (!(hosts >= leastHosts && hosts <= 9)) stopWith(`chaos: --hosts must be ${leastHosts} to 9\n`, 2);
-const known: readonly string[] = values.federation ? Object.keys(ROUNDS) : FAULT_KINDS;
+if (values.patroni && (hosts !== 3 || values.federation || values.sites || values.database || lasts))
+  stopWith('chaos: --patroni cannot be combined with --hosts, --federation, --sites, --database or --lasts\n', 2);
+const known = Object.keys(values.federation ? ROUNDS : values.patroni ? PATRONI_FAULTS : FAULT_TEXTS);
 const unknown = kinds?.filter((kind) => !known.includes(kind)) ?? [];
 if (unknown.length > 0) stopWith(`chaos: there is no fault ${unknown.join(', ')}\n\n${HELP}`, 2);
 const [least, most] = lasts ?? [3_000, 12_000];
@@ -108,33 +124,58 @@ if (values.federation) {
   stopWith(`${results.map(resultText).join('\n')}\n`, 0);
 }
 
+if (values.patroni) {
+  const missing = Database.reason(postgres);
+  if (missing !== undefined) stopWith(`chaos: --patroni ${missing}\n`, 2);
+  const faults = (kinds ?? known) as PatroniFaultName[];
+  const { strict } = values;
+  await conclude(new PatroniRun({ seed, forMs, faults, patience, strict, log, signal: interrupt.signal }), patroniText);
+}
+
 const withoutDatabase = Database.reason(engine);
 if (withoutDatabase !== undefined) log(`without the database: it ${withoutDatabase}`);
 const layout = Array.from({ length: hosts }, (_, i) => `${i === 0 ? 'public' : 'nat'}:${i + 1}`).join(' ');
-const run = new ChaosRun({
-  seed,
-  hosts,
-  ...(values.sites ? { sites: layout } : {}),
-  forMs,
-  lastsMs: { least, most },
-  limits: patientLimits(patience),
-  ...(withoutDatabase === undefined ? { database: engine } : {}),
-  log,
-  signal: interrupt.signal,
-  ...(kinds ? { kinds: kinds as FaultKind[] } : {}),
-});
-log(`seed ${seed}`);
-let code = 1;
-try {
-  await run.open();
-  const verdict = await run.run();
-  if (values.out !== undefined) writeFileSync(values.out, `${JSON.stringify(verdict)}\n`);
-  console.log(verdictText(verdict));
-  code = verdict.broken.length === 0 ? 0 : 1;
-} catch (error) {
-  log(`the run failed: ${error instanceof Error ? error.stack : String(error)}`);
-} finally {
-  await run.close({ keepLogs: code !== 0 });
-  if (code !== 0) log(`logs of the agents: ${run.logDir}`);
+await conclude(
+  new ChaosRun({
+    seed,
+    hosts,
+    ...(values.sites ? { sites: layout } : {}),
+    forMs,
+    lastsMs: { least, most },
+    limits: patientLimits(patience),
+    ...(withoutDatabase === undefined ? { database: engine } : {}),
+    log,
+    signal: interrupt.signal,
+    ...(kinds ? { kinds: kinds as FaultKind[] } : {}),
+  }),
+  verdictText,
+);
+
+interface Run<V> {
+  readonly logDir: string;
+  open(): Promise<void>;
+  run(): Promise<V>;
+  close(options: { readonly keepLogs: boolean }): Promise<void>;
 }
-process.exit(code);
+
+/** Runs it, prints the verdict and exits. */
+async function conclude<V extends { readonly broken: readonly string[] }>(
+  run: Run<V>,
+  textOf: (verdict: V) => string,
+): Promise<never> {
+  log(`seed ${seed}`);
+  let code = 1;
+  try {
+    await run.open();
+    const verdict = await run.run();
+    if (values.out !== undefined) writeFileSync(values.out, `${JSON.stringify(verdict)}\n`);
+    console.log(textOf(verdict));
+    code = verdict.broken.length === 0 ? 0 : 1;
+  } catch (error) {
+    log(`the run failed: ${error instanceof Error ? error.stack : String(error)}`);
+  } finally {
+    await run.close({ keepLogs: code !== 0 });
+    if (code !== 0) log(`logs of the agents: ${run.logDir}`);
+  }
+  process.exit(code);
+}

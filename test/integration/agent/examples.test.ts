@@ -19,8 +19,10 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const EXAMPLES = `${ROOT}config/examples`;
 const PATIENCE_MS = 60_000;
 
+/** Subdirectories hold examples with prerequisites, which `apply -f` leaves out. */
+const files = readdirSync(EXAMPLES).filter((name) => name.endsWith('.yaml'));
 /** `kind/name` of every object that the examples make. */
-const objects = readdirSync(EXAMPLES).flatMap((file) =>
+const objects = files.flatMap((file) =>
   parseAllDocuments(readFileSync(`${EXAMPLES}/${file}`, 'utf8')).map((document) => {
     const { kind, metadata } = document.toJS() as Json;
     return `${String(kind)}/${String(metadata.name)}`;
