@@ -1,7 +1,7 @@
 /** Reads the executables and scripts of `native/`, which ship with the agent. Each is read on first use. */
 import { existsSync, readFileSync } from 'node:fs';
 
-export type NativeProgram = 'pause' | 'start' | 'log-writer' | 'relay' | 'mounter' | 'cni';
+export type NativeProgram = 'pause' | 'start' | 'log-writer' | 'relay' | 'mounter' | 'cni' | 'unpacker';
 
 /** In the bundle the folder is beside the code; in a checkout it is beside `src/` and `dist/`. */
 const FOLDERS = ['../native/', '../../native/'].map((path) => new URL(path, import.meta.url));

@@ -3,7 +3,7 @@
  * before everything is unmounted, and never across the border of a file system.
  */
 import { execFile } from 'node:child_process';
-import { lstat, readdir, readFile, realpath, rmdir, unlink } from 'node:fs/promises';
+import { lstat, mkdtemp, readdir, readFile, realpath, rename, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -76,18 +76,26 @@ export async function removeTree(directory: string): Promise<void> {
   else if (found) await unlink(directory);
 }
 
-/** Removes what is in a directory, on its own file system only; the directory stays, for whoever has it. */
-export async function emptyTree(directory: string): Promise<void> {
-  await emptyWithin(Buffer.from(directory), (await lstat(directory)).dev);
-}
+/** Leaves room for two more names below PATH_MAX. */
+const MAX_PATH_BYTES = 3_500;
 
-async function removeWithin(directory: Buffer, device: number): Promise<void> {
-  await emptyWithin(directory, device);
-  await rmdir(directory);
+async function removeWithin(top: Buffer, device: number): Promise<void> {
+  // No call takes a longer path, but a container can make any depth. So what lies too deep is moved up, for another pass.
+  let moved: number;
+  const moveUp = async (path: Buffer) => {
+    const place = await mkdtemp(`${top.toString()}/.deep-`);
+    await rename(path, join(place, 'rest'));
+    moved++;
+  };
+  do {
+    moved = 0;
+    await emptyWithin(top, device, moveUp);
+  } while (moved > 0);
+  await rmdir(top);
 }
 
 /** Paths are bytes: a container can make names that are not UTF-8. */
-async function emptyWithin(directory: Buffer, device: number): Promise<void> {
+async function emptyWithin(directory: Buffer, device: number, moveUp: (path: Buffer) => Promise<void>): Promise<void> {
   for (const entry of await readdir(directory, { withFileTypes: true, encoding: 'latin1' })) {
     const path = Buffer.concat([directory, Buffer.from(`/${entry.name}`, 'latin1')]);
     if (!entry.isDirectory()) {
@@ -96,6 +104,11 @@ async function emptyWithin(directory: Buffer, device: number): Promise<void> {
     }
     if ((await lstat(path)).dev !== device)
       throw new Error(`${path.toString()} is on another file system: not removed`);
-    await removeWithin(path, device);
+    if (path.length > MAX_PATH_BYTES) {
+      await moveUp(path);
+      continue;
+    }
+    await emptyWithin(path, device, moveUp);
+    await rmdir(path);
   }
 }

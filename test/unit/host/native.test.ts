@@ -30,6 +30,7 @@ describe('native programs', () => {
       relay: nativeProgram('relay', architecture),
       mounter: nativeProgram('mounter', architecture),
       cni: nativeProgram('cni', architecture),
+      unpacker: nativeProgram('unpacker', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {
       // Older kernels clear the rest of a part's last page in the file, and kill the program when there is no such page.
