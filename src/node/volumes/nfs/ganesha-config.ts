@@ -11,6 +11,8 @@ export interface Export {
   readonly directory: string;
   /** Whether clients may have locks from an earlier server of this term, and need a grace period to reclaim them. */
   readonly isRestart: boolean;
+  /** Ganesha's major version. */
+  readonly major?: number;
 }
 
 /** A keyword or an address, which Ganesha takes without quotes. */
@@ -25,7 +27,7 @@ const LEASE_S = 60;
 
 export const exportPathIn = (directory: string) => join(directory, 'export');
 
-export function ganeshaConfig({ volume, term, directory, isRestart }: Export): string {
+export function ganeshaConfig({ volume, term, directory, isRestart, major = 0 }: Export): string {
   return emit({
     NFS_CORE_PARAM: {
       Bind_addr: { word: loopbackAddressOf(volume) },
@@ -35,6 +37,8 @@ export function ganeshaConfig({ volume, term, directory, isRestart }: Export): s
       Enable_NLM: false,
       Enable_RQUOTA: false,
       RPC_Ioq_ThrdMax: 16,
+      // Without CAP_SYS_RESOURCE, as in a container, it would not start. Older versions do not know the setting.
+      ...(major >= 6 && { Allow_Set_Io_Flusher_Fail: true }),
     },
     NFSv4: {
       // The kernel takes servers with one owner for one server.

@@ -8,6 +8,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import { runOrThrow, type Command } from '../../../host/command.js';
+import { versionProblem } from '../../../host/program-versions.js';
 import { VolumeError } from '../volume-error.js';
 import { exportPathIn, ganeshaConfig } from './ganesha-config.js';
 import { CLIENT_PORTS, loopbackAddressOf, SERVER_PORT } from './plan.js';
@@ -16,9 +17,25 @@ const START_MS = 30_000;
 const STOP_MS = 10_000;
 const POLL_MS = 50;
 const NOT_FOUND = 127;
+const MAX_REASON_LENGTH = 300;
+/** A server that works complains of D-Bus and Kerberos too. */
+const NOISE = ['gsh_backtrace', ' :DBUS :', ' :NFS CB :'];
 /** With the system bus, it would take the name of a Ganesha that the machine runs for itself. */
 const START =
   'mount --bind -- "$1" "$2" && shift 2 && DBUS_SYSTEM_BUS_ADDRESS=unix:path=/dev/null exec ganesha.nfsd "$@" >/dev/null';
+
+/** The last message of the worst level, without its prefix. A backtrace may follow it in the log. */
+export function reasonIn(log: string): string {
+  const lines = log
+    .trim()
+    .split('\n')
+    .filter((line) => !NOISE.some((text) => line.includes(text)));
+  for (const level of [' :FATAL :', ' :CRIT :', ' :MAJ :']) {
+    const line = lines.findLast((one) => one.includes(level));
+    if (line !== undefined) return line.slice(line.indexOf(level) + level.length).slice(0, MAX_REASON_LENGTH);
+  }
+  return lines.join('\n').slice(-MAX_REASON_LENGTH);
+}
 
 export class Ganesha {
   private port: number = CLIENT_PORTS.first;
@@ -34,11 +51,12 @@ export class Ganesha {
     const { directory, volume } = this;
     const isRestart = (await this.read('term')) === String(term);
     if (isRestart && (await this.pid()) !== undefined) return;
+    const major = await this.majorVersion();
     await this.stop();
     for (const name of isRestart ? ['log'] : ['log', 'recovery'])
       await rm(this.file(name), { recursive: true, force: true });
     for (const made of [exportPathIn(directory), this.file('recovery')]) await mkdir(made, { recursive: true });
-    await writeFile(this.file('ganesha.conf'), ganeshaConfig({ volume, term, directory, isRestart }));
+    await writeFile(this.file('ganesha.conf'), ganeshaConfig({ volume, term, directory, isRestart, major }));
     const files = ['-f', this.file('ganesha.conf'), '-p', this.file('pid'), '-L', this.file('log')];
     const shell = ['sh', '-c', START, 'sh', path, exportPathIn(directory), ...files];
     const { code, stderr } = await this.deps.command.run('unshare', ['--mount', '--propagation', 'slave', ...shell]);
@@ -97,7 +115,17 @@ export class Ganesha {
   }
 
   private async lastLog(): Promise<string> {
-    return (await this.read('log')).trim().slice(-300);
+    return reasonIn(await this.read('log'));
+  }
+
+  /** Version 3 ignores the settings that tell the servers of one machine apart, so a client could mount the wrong volume. */
+  private async majorVersion(): Promise<number> {
+    // That there is none at all, its start says.
+    const answer = await this.deps.command.run('ganesha.nfsd', ['-v']).catch(() => undefined);
+    const output = `${answer?.stdout ?? ''}${answer?.stderr ?? ''}`;
+    const problem = versionProblem('ganesha.nfsd', output);
+    if (problem !== undefined) throw new VolumeError(problem);
+    return Number(/(\d{1,4})\.\d/.exec(output)?.[1] ?? 0);
   }
 
   private read(name: string): Promise<string> {

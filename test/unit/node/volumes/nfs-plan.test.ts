@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Lease } from '../../../../src/api/types/coordination-v1.js';
+import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { Ganesha, reasonIn } from '../../../../src/node/volumes/nfs/ganesha.js';
 import { ganeshaConfig } from '../../../../src/node/volumes/nfs/ganesha-config.js';
 import { serverOf, shouldHandOver } from '../../../../src/node/volumes/nfs/plan.js';
 import { onNode, volume } from '../../api/storage/objects.js';
@@ -58,6 +60,28 @@ describe('the NFS server of a volume', () => {
       false,
       false,
     ]);
+  });
+
+  it('is refused before version 4, and starts without CAP_SYS_RESOURCE from version 6 on', async () => {
+    const command = { run: () => Promise.resolve({ code: 0, stdout: 'NFS-Ganesha Release = V3.5\n', stderr: '' }) };
+    const server = new Ganesha({ clock: new ManualClock(), command }, 'v', '/nonexistent');
+    await assert.rejects(server.serve('/nonexistent', 1), /3.5 is too old/);
+    const allows = (major: number) =>
+      ganeshaConfig({ volume: 'v', term: 1, directory: '/d', isRestart: false, major }).includes('Io_Flusher_Fail');
+    assert.deepEqual([4, 6].map(allows), [false, true]);
+  });
+
+  it('says why it did not start, whatever follows in its log', () => {
+    const line = (text: string) => `26/12/2026 23:40:41 : epoch 6b305079 : vm : nfs-ganesha-1[main] ${text}`;
+    const backtrace = Array.from({ length: 20 }, () =>
+      line('gsh_backtrace :NFS STARTUP :MAJ :/lib/libc.so.6(+0x29ca8)'),
+    );
+    const log = [
+      line('main :MAIN :FATAL :Failed to set PR_SET_IO_FLUSHER'),
+      line('thread :DBUS :CRIT :no'),
+      ...backtrace,
+    ];
+    assert.equal(reasonIn(log.join('\n')), 'Failed to set PR_SET_IO_FLUSHER');
   });
 
   it('takes no path that would change its configuration', () => {
