@@ -11,7 +11,7 @@ import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types
 import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
 import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
-import { archivesHandler } from '../node/volumes/archives/volume-archives.js';
+import { archivesHandler, trialCleaner } from '../node/volumes/archives/volume-archives.js';
 import { ClaimVolumes, type ClaimMounter } from '../node/volumes/claims/claim-volumes.js';
 import { ExclusiveVolumes } from '../node/volumes/claims/exclusive-volumes.js';
 import { CsiPaths } from '../node/volumes/csi/csi-paths.js';
@@ -157,6 +157,7 @@ export function createNodeVolumes(
     ...known,
     node: nodeName,
     frozen: (volume, path, use) => replicated.frozen(volume, path, use),
+    frozenCopy: (...args) => replicated.frozenCopy(...args),
     isCopy: (volume) => replicated.isCopy(volume),
     has,
     unpacked: (volume) => replicated.unpacked(volume),
@@ -194,6 +195,7 @@ export function createNodeVolumes(
       snapshotter({ ...known, data: replicated }, nodeName),
       contents,
       usage,
+      trialCleaner(known),
       nfs,
       ...replicated.services,
       drivers,

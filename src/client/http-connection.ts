@@ -54,6 +54,7 @@ export interface HttpCall {
   /** Of the body; `application/json` unless told. */
   readonly contentType?: string;
   readonly accept?: string;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
   /** Instead of the connection's; 0 for none. In milliseconds. */
   readonly timeoutMs?: number;
@@ -234,6 +235,7 @@ export class HttpConnection {
   private requestOptions(call: HttpCall): RequestOptions {
     const { token, userAgent } = this.options;
     const headers: Record<string, string | number> = {
+      ...call.headers,
       Accept: call.accept ?? 'application/json',
       'User-Agent': userAgent ?? 'skein',
     };

@@ -58,9 +58,9 @@ export async function delegate(
     signal,
   });
   try {
-    const { namespace, claim, volume } = job;
+    const { namespace, claim, volume, orOutdated } = job;
     const response = await responseTo(
-      request.end(JSON.stringify({ id: name.id, schedule: name.schedule, namespace, claim, volume })),
+      request.end(JSON.stringify({ id: name.id, schedule: name.schedule, namespace, claim, volume, orOutdated })),
     );
     if (response.statusCode !== 200) return undefined;
     const { part, error, unable } = await jsonOf(response);
@@ -116,6 +116,6 @@ async function workIn({ client, cluster }: DelegateDeps, body: Record<string, un
   return {
     target: spec.target,
     name: { id, cluster, schedule },
-    job: { namespace, claim, volume, node: '', capacityBytes: 0 },
+    job: { namespace, claim, volume, node: '', capacityBytes: 0, orOutdated: body['orOutdated'] === true },
   };
 }

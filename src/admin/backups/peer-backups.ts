@@ -16,14 +16,20 @@ import type { PipedDeps } from '../../host/piped-command.js';
 import type { BlobStore } from '../../node/images/registry/blob-store.js';
 import type { SharedBlobs } from '../../node/images/registry/shared-blobs.js';
 import { packBlobs, unpackBlobs } from '../../node/volumes/backup/image-archive.js';
-import { sendArchive, withArchive, type KubeletOf } from '../../node/volumes/backup/node-archives.js';
+import {
+  sendArchive,
+  withArchive,
+  type ArchiveDestination,
+  type KubeletOf,
+} from '../../node/volumes/backup/node-archives.js';
 import { runInPod } from '../../node/volumes/backup/pod-command.js';
 import { Repository } from '../../node/volumes/backup/repository.js';
-import { Restic } from '../../node/volumes/backup/restic.js';
+import { checkRestic, Restic } from '../../node/volumes/backup/restic.js';
 import type { BackupDeps } from '../backup-endpoint.js';
 import { delegate, serveDelegated, type Delegated } from './delegation.js';
 import { captureStore, readObjects } from './store-capture.js';
-import { removeTree, tryRestore } from './trial-restore.js';
+import { removeTree } from './scratch.js';
+import { tryRestore } from './trial-restore.js';
 
 export interface PeerBackupsDeps {
   readonly client: Client;
@@ -89,8 +95,12 @@ export class PeerBackups implements BackupActions {
         );
       },
       // Without the cache, which new machines would not have either.
-      tryRestore: async (backup) =>
-        tryRestore(this.piped, await this.repository(target, signal, undefined), backup, signal),
+      tryRestore: async (backup) => {
+        const uncached = await this.repository(target, signal, undefined);
+        const load = (part: Part, volume: ArchiveDestination['volume']) =>
+          this.loadVolume(uncached, part, { node: this.nodeName, volume }, signal);
+        return tryRestore({ ...this.piped, repository: uncached, load, signal }, backup);
+      },
       objectsOf: async (backup, wanted) => {
         let found: Awaited<ReturnType<typeof readObjects>> = [];
         await repository.readFile(
@@ -100,8 +110,7 @@ export class PeerBackups implements BackupActions {
         );
         return found;
       },
-      loadVolume: (part, node, volume) =>
-        repository.readPart(part, (content) => sendArchive(deps.kubeletOf, { node, volume }, signal, content)),
+      loadVolume: (part, node, volume) => this.loadVolume(repository, part, { node, volume }, signal),
       loadImages: (part, wanted) => this.loadImages(repository, part, wanted),
     };
   }
@@ -142,6 +151,19 @@ export class PeerBackups implements BackupActions {
     );
   }
 
+  private async loadVolume(
+    repository: Repository,
+    part: Part,
+    place: Omit<ArchiveDestination, 'archiveBytes'>,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    let notes: string | undefined;
+    await repository.readPart(part, async (content) => {
+      notes = await sendArchive(this.deps.kubeletOf, { ...place, archiveBytes: part.bytes }, signal, content);
+    });
+    return notes;
+  }
+
   private async loadImages(repository: Repository, part: Part, wanted: ReadonlyMap<string, number>): Promise<void> {
     const { store, blobs } = await this.deps.registry();
     await repository.readPart(part, async (content) => {
@@ -158,6 +180,7 @@ export class PeerBackups implements BackupActions {
     }));
     const secret = await this.deps.client.get<Secret>(SECRETS, BACKUP_NAMESPACE, target.secretName);
     const deps = { ...this.piped, cache, machine: `node ${this.nodeName}` };
+    await checkRestic(deps);
     return new Repository(new Restic(deps, target, credentialsIn(secret), signal));
   }
 }

@@ -1,89 +1,125 @@
-/** Restores a backup into a scratch directory and throws it away: the store as `skein restore` does it, and each volume with tar. */
+/**
+ * Restores a backup and throws it away, with the code of a real restore: the store as `skein restore --from` rewrites it,
+ * and each volume into this node's pool under its claim's quota. A volume that fails does not stop the others.
+ */
 import { createHash } from 'node:crypto';
-import { mkdir, mkdtemp, statfs } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
 import { join } from 'node:path';
-import { STORE_FILE, type SavedVolume, type StoredBackup } from '../../api/backups/catalog.js';
-import { BackupError } from '../../api/backups/resources.js';
-import { runOrThrow } from '../../host/command.js';
-import { runPiped, type PipedDeps } from '../../host/piped-command.js';
+import { STORE_FILE, type Manifest, type SavedVolume, type StoredBackup } from '../../api/backups/catalog.js';
+import { isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
+import { BackupError, hasBackupCode, type Part } from '../../api/backups/resources.js';
+import { keyOf } from '../../api/object.js';
+import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
+import { DIRECTORY, requestOf } from '../../api/storage/claims.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { errorText } from '../../base/log.js';
+import type { Trial } from '../../control/controllers/backup/actions.js';
+import type { PipedDeps } from '../../host/piped-command.js';
+import { ArchiveError } from '../../node/volumes/archives/archive-error.js';
+import { checkedArchive } from '../../node/volumes/archives/unpack-plan.js';
 import { unpackBlobs, type BlobContent } from '../../node/volumes/backup/image-archive.js';
-import { TRANSFER_MS, type Repository } from '../../node/volumes/backup/repository.js';
+import type { Repository } from '../../node/volumes/backup/repository.js';
 import { saveBackup } from '../offline/backup-saving.js';
+import { isContext, NewMachines } from '../offline/new-machines.js';
+import { rewritten } from '../offline/restore-from-target.js';
 import { restore } from '../offline/restore.js';
+import { inScratch } from './scratch.js';
+import { readObjects } from './store-capture.js';
 
-/** Above the threshold at which pods are evicted. */
-const MIN_FREE_BYTES = 3 * 2 ** 30;
-
-export async function tryRestore(
-  deps: PipedDeps,
-  repository: Repository,
-  backup: StoredBackup,
-  signal: AbortSignal,
-): Promise<string> {
-  const { volumes, images } = await repository.manifestOf(backup);
-  const records = await inScratch(deps, async (directory) => {
-    const file = join(directory, STORE_FILE);
-    await repository.readFile(backup, STORE_FILE, async (content) => void (await saveBackup(file, content)));
-    return (await restore(file, join(directory, 'data'), { replace: false })).records;
-  });
-  let unpacked = 0;
-  for (const volume of volumes) unpacked += Number(await tryVolume(deps, repository, volume, signal));
-  if (images) await repository.readPart(images, async (content) => void (await unpackBlobs(content, checkBlob)));
-  const read =
-    unpacked < volumes.length ? `; ${volumes.length - unpacked} more were only read, for lack of disk space` : '';
-  return `restored ${records} objects${images ? ', the images' : ''} and ${unpacked} volume${unpacked === 1 ? '' : 's'}${read}`;
+interface Shape {
+  readonly bytes: number;
+  readonly isDirectory: boolean;
 }
 
-/** False if there was no room to unpack it, so that it was only read and verified. */
-function tryVolume(
-  deps: PipedDeps,
-  repository: Repository,
-  volume: SavedVolume,
-  signal: AbortSignal,
-): Promise<boolean> {
+export interface TrialDeps extends PipedDeps {
+  readonly repository: Pick<Repository, 'manifestOf' | 'readFile' | 'readPart'>;
+  /** Loads a part into a scratch volume. */
+  readonly load: (part: Part, volume: Shape) => Promise<unknown>;
+  readonly signal: AbortSignal;
+}
+
+export async function tryRestore(deps: TrialDeps, backup: StoredBackup): Promise<Trial> {
+  const { repository } = deps;
+  const manifest = await repository.manifestOf(backup);
+  const { records, shapes } = await tryStore(deps, backup, manifest);
+  const { volumes, images } = manifest;
+  const { unpacked, read, problems } = await tryVolumes(deps, volumes, shapes);
+  if (images) await repository.readPart(images, async (content) => void (await unpackBlobs(content, checkBlob)));
+  const restored = `restored ${records} objects${images ? ', the images' : ''} and ${unpacked} volume${unpacked === 1 ? '' : 's'}`;
+  return { message: restored + (read > 0 ? `; ${read} more were only read, for lack of disk space` : ''), problems };
+}
+
+function tryStore(deps: TrialDeps, backup: StoredBackup, manifest: Manifest) {
   return inScratch(deps, async (directory) => {
-    const { bavail, bsize } = await statfs(directory);
-    // A small file takes more room on a disk than in the archive.
-    const fits = bavail * bsize > 3 * volume.bytes + MIN_FREE_BYTES;
-    // The archive sets the mode of its root, so that is not the private directory itself.
-    const root = join(directory, 'volume');
-    await mkdir(root);
-    const action = fits
-      ? ['--extract', '--no-same-owner', '--no-same-permissions', `--directory=${root}`]
-      : ['--list', '--index-file=/dev/null'];
-    await repository.readPart(volume, async (input) => {
-      // With --ignore-zeros tar reads to the end, where the checksum is compared.
-      const { code, stderr } = await runPiped(deps, 'tar', [...action, '--ignore-zeros', '--file=-'], {
-        input,
-        signal,
-        timeoutMs: TRANSFER_MS,
-      });
-      if (code !== 0) throw new BackupError(`${volume.file} cannot be unpacked: ${stderr.trim().slice(0, 200)}`);
+    const file = join(directory, STORE_FILE);
+    await deps.repository.readFile(backup, STORE_FILE, async (content) => void (await saveBackup(file, content)));
+    const isWanted = (one: StoredObject) => isContext(one) || isOf(one, PERSISTENTVOLUMECLAIMS);
+    const stored = await readObjects(createReadStream(file), isWanted);
+    let uids = 0;
+    const objects = new NewMachines(stored, manifest, 'trial', () => `trial-${++uids}`);
+    const { records } = await restore(file, join(directory, 'data'), {
+      replace: false,
+      rewrite: (all) => rewritten(all, objects, () => []),
     });
-    return fits;
+    return { records, shapes: shapesIn(stored) };
   });
+}
+
+/** What a restore would make for each claim, by `namespace/name`. */
+function shapesIn(stored: readonly StoredObject[]): Map<string, Shape> {
+  const directories = objectsOf<PersistentVolume>(stored, PERSISTENTVOLUMES)
+    .filter(({ spec }) => spec?.csi?.volumeAttributes?.[DIRECTORY] === 'true')
+    .map(({ metadata }) => metadata.name);
+  const names = new Set(directories);
+  return new Map(
+    objectsOf<PersistentVolumeClaim>(stored, PERSISTENTVOLUMECLAIMS).map((claim) => [
+      keyOf(claim),
+      { bytes: requestOf(claim).value, isDirectory: names.has(claim.spec?.volumeName) },
+    ]),
+  );
+}
+
+/** What is wrong with a volume's own files is a warning for its claim; any other failure is the backup's. */
+export async function tryVolumes(
+  deps: Omit<TrialDeps, keyof PipedDeps>,
+  volumes: readonly SavedVolume[],
+  shapes: ReadonlyMap<string, Shape>,
+) {
+  const result = { unpacked: 0, read: 0, problems: [] as Trial['problems'][number][] };
+  for (const volume of volumes) {
+    const { namespace, claim } = volume;
+    try {
+      const shape = shapes.get(`${namespace}/${claim}`);
+      if (!shape) throw new BackupError('the backup has its data, but not the claim');
+      result[await tryVolume(deps, volume, shape)]++;
+    } catch (error) {
+      deps.signal.throwIfAborted();
+      const isWarning = error instanceof ArchiveError || hasBackupCode(error, 'ERR_UNUSABLE_ARCHIVE');
+      result.problems.push({ namespace, claim, message: errorText(error), isWarning });
+    }
+  }
+  return result;
+}
+
+async function tryVolume({ load, repository }: Omit<TrialDeps, keyof PipedDeps>, volume: SavedVolume, shape: Shape) {
+  try {
+    await load(volume, shape);
+    return 'unpacked';
+  } catch (error) {
+    // A damaged repository must not pass for a tenant's unusable files, so the checksum is compared first.
+    if (hasBackupCode(error, 'ERR_UNUSABLE_ARCHIVE')) await repository.readPart(volume, drain);
+    if (!hasBackupCode(error, 'ERR_NO_ROOM')) throw error;
+  }
+  await repository.readPart(volume, (content) => drain(checkedArchive(content)));
+  return 'read';
+}
+
+async function drain(content: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of content);
 }
 
 async function checkBlob(digest: string, { content }: BlobContent): Promise<void> {
   const hash = createHash('sha256');
   for await (const chunk of content) hash.update(chunk as Buffer);
   if (`sha256:${hash.digest('hex')}` !== digest) throw new BackupError(`the image blob ${digest} is damaged`);
-}
-
-export async function inScratch<T>(
-  { command, scratch }: PipedDeps,
-  use: (directory: string) => Promise<T>,
-): Promise<T> {
-  await mkdir(scratch, { recursive: true, mode: 0o700 });
-  const directory = await mkdtemp(join(scratch, 'restore-'));
-  try {
-    return await use(directory);
-  } finally {
-    await removeTree(command, directory);
-  }
-}
-
-/** Unlike Node's `rm`, this copes with any depth and number of files. */
-export async function removeTree(command: PipedDeps['command'], directory: string): Promise<void> {
-  await runOrThrow(command, 'rm', ['-rf', '--', directory], { timeoutMs: 3_600_000 });
 }

@@ -74,7 +74,7 @@ export class NewMachines {
 
   private claim(claim: PersistentVolumeClaim): PersistentVolumeClaim | undefined {
     const data = this.dataOf(claim);
-    if (data === 'foreign') return claim;
+    if (data === 'foreign' || data === 'lost') return claim;
     if (data === 'transient') return undefined;
     if (data === 'unbound' || data === 'restoring') {
       const { [ANNOTATION.selectedNode]: _, ...annotations } = claim.metadata.annotations ?? {};

@@ -22,12 +22,12 @@ import type { Command } from '../../host/command.js';
 import { BlobStore } from '../../node/images/registry/blob-store.js';
 import { unpackBlobs } from '../../node/volumes/backup/image-archive.js';
 import { Repository } from '../../node/volumes/backup/repository.js';
-import { Restic } from '../../node/volumes/backup/restic.js';
+import { checkRestic, Restic } from '../../node/volumes/backup/restic.js';
 import { keyString } from '../../store/object-store.js';
 import type { ObjectRecord } from '../../store/record.js';
 import { NO_STAMP } from '../../store/stamp.js';
 import { readObjects, storedIn } from '../backups/store-capture.js';
-import { inScratch } from '../backups/trial-restore.js';
+import { inScratch } from '../backups/scratch.js';
 import { saveBackup } from './backup-saving.js';
 import { isContext, NewMachines } from './new-machines.js';
 import { checkVacant, restore, type Restored } from './restore.js';
@@ -57,13 +57,14 @@ export interface RestoredFromTarget extends Restored {
   readonly objects: Pick<NewMachines, 'claims' | 'missing' | 'schedules'>;
 }
 
-const open = (deps: TargetDeps, { place, credentials }: TargetAccess, scratch: string) =>
-  new Repository(
-    new Restic({ ...deps, scratch, machine: 'this machine' }, place, credentials, new AbortController().signal),
-  );
+async function open({ command }: TargetDeps, { place, credentials }: TargetAccess, scratch: string) {
+  const deps = { command, scratch, machine: 'this machine' };
+  await checkRestic(deps);
+  return new Repository(new Restic(deps, place, credentials, new AbortController().signal));
+}
 
 export const listTarget = async (deps: TargetDeps, access: TargetAccess, scratch: string): Promise<ListedBackup[]> =>
-  listed(await open(deps, access, scratch).list());
+  listed(await (await open(deps, access, scratch)).list());
 
 export async function restoreFromTarget(
   deps: TargetDeps,
@@ -73,7 +74,7 @@ export async function restoreFromTarget(
   const { dataDir, replace } = options;
   checkVacant(dataDir, replace);
   const scratch = resolve(dataDir, 'backups', 'scratch');
-  const repository = open(deps, access, scratch);
+  const repository = await open(deps, access, scratch);
   const found = candidates(await repository.list(), options.backup);
   const backup = options.backup === undefined ? found.find(({ complete }) => complete) : found[0];
   if (!backup)
@@ -131,7 +132,7 @@ function restoreObjects(
   ];
 }
 
-async function* rewritten(
+export async function* rewritten(
   records: AsyncIterable<ObjectRecord>,
   objects: NewMachines,
   added: () => StoredObject[],

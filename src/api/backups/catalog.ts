@@ -34,7 +34,7 @@ export interface Problem {
   readonly namespace?: string;
   readonly claim?: string;
   readonly message: string;
-  /** The namespace's own doing, with no existing volume left out. Every other problem makes the backup incomplete. */
+  /** No data that the cluster still has was left out, or the namespace's users caused it. Every other problem makes the backup incomplete. */
   readonly isWarning?: boolean;
 }
 
@@ -49,6 +49,7 @@ export interface Manifest extends BackupName {
 export interface ResticSnapshot {
   readonly id: string;
   readonly tags: readonly string[];
+  readonly paths?: readonly string[];
 }
 
 export interface StoredBackup extends BackupName {
@@ -56,6 +57,8 @@ export interface StoredBackup extends BackupName {
   /** The snapshot with the manifest; undefined while the backup runs, and if it was interrupted. */
   readonly manifest: string | undefined;
   readonly parts: readonly string[];
+  /** The names of the parts' files. Only the manifest says which of them are whole. */
+  readonly files: readonly string[];
   readonly complete: boolean;
   /** The namespaces that had a problem, if the backup has all of every other one. */
   readonly affected: readonly string[];
@@ -100,6 +103,8 @@ export const manifestTags = (manifest: Manifest): string[] => [
 const valueOf = ({ tags }: ResticSnapshot, key: string) =>
   tags.find((tag) => tag.startsWith(`${key}=`))?.slice(key.length + 1);
 
+const baseName = (path: string) => path.slice(path.lastIndexOf('/') + 1);
+
 /** The newest first. Snapshots that skein did not make are left out. */
 export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] {
   const groups = new Map<string, { readonly name: BackupName; readonly members: ResticSnapshot[] }>();
@@ -113,10 +118,11 @@ export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] 
   const backups = [...groups.values()].map(({ name, members }) => {
     const last = members.find((member) => valueOf(member, 'parts') !== undefined);
     const parts = members.filter(({ tags }) => tags.includes('part')).map(({ id }) => id);
+    const files = members.flatMap(({ tags, paths = [] }) => (tags.includes('part') ? paths : [])).map(baseName);
     const claimed = last && parts.length >= Number(valueOf(last, 'parts')) ? last.tags : [];
     const complete = claimed.includes('complete');
     const affected = claimed.filter((tag) => tag.startsWith(AFFECTED)).map((tag) => tag.slice(AFFECTED.length));
-    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, complete, affected };
+    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, files, complete, affected };
   });
   return backups.sort((a, b) => compareText(b.id, a.id));
 }

@@ -1,7 +1,7 @@
 /** The objects of a backup, and what becomes of each claim's data. Pure. */
 import { controllerOf, type KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
-import { annotationOf, boundVolumeOf, SKEIN_DRIVER } from '../storage/claims.js';
+import { annotationOf, boundVolumeOf, isFullyBound, SKEIN_DRIVER } from '../storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
 import { BACKUP_ANNOTATION } from './resources.js';
 import { isRestoredClaim } from './restored-claims.js';
@@ -22,11 +22,13 @@ export type ClaimData =
   | 'saved'
   /** By its annotation. It is restored empty. */
   | 'skipped'
-  /** It goes with its pod, or is being deleted. */
+  /** It goes with its pod. */
   | 'transient'
   /** Somebody else keeps the data: a CSI driver, an NFS server. */
   | 'foreign'
   | 'restoring'
+  /** It was bound, but its PersistentVolume is gone or belongs to another claim. */
+  | 'lost'
   | 'unbound';
 
 export function claimClassifier(volumes: readonly PersistentVolume[]): (claim: PersistentVolumeClaim) => ClaimData {
@@ -34,9 +36,10 @@ export function claimClassifier(volumes: readonly PersistentVolume[]): (claim: P
   return (claim) => {
     if (controllerOf(claim)?.kind === 'Pod') return 'transient';
     const volume = boundVolumeOf(claim, (name) => byName.get(name));
+    if (!volume && isFullyBound(claim)) return 'lost';
     if (!volume) return isRestoredClaim(claim) ? 'restoring' : 'unbound';
     if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return 'foreign';
-    if (claim.metadata.deletionTimestamp !== undefined) return 'transient';
+    // A Terminating claim counts: its pod may go on writing for months.
     return annotationOf(claim, BACKUP_ANNOTATION.skip) === 'true' ? 'skipped' : 'saved';
   };
 }

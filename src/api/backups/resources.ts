@@ -33,7 +33,12 @@ export class BackupError extends Error {
   constructor(
     message: string,
     readonly code:
-      'ERR_BACKUP' | 'ERR_RESTIC_MISSING' | 'ERR_RESTIC_TIMEOUT' | 'ERR_NO_REPOSITORY' | 'ERR_NO_ROOM' = 'ERR_BACKUP',
+      | 'ERR_BACKUP'
+      | 'ERR_RESTIC_MISSING'
+      | 'ERR_RESTIC_TIMEOUT'
+      | 'ERR_NO_REPOSITORY'
+      | 'ERR_NO_ROOM'
+      | 'ERR_UNUSABLE_ARCHIVE' = 'ERR_BACKUP',
   ) {
     super(message);
   }
@@ -43,7 +48,7 @@ export const hasBackupCode = (error: unknown, code: BackupError['code']): boolea
   error instanceof BackupError && error.code === code;
 
 export interface BackupTarget {
-  /** As restic's `--repo`. */
+  /** As restic's `--repo`; that of an S3 target may end with `?bucket-lookup=dns` or `path`. */
   readonly url: string;
   readonly secretName: string;
   readonly region?: string;
@@ -81,7 +86,7 @@ export interface Run {
   readonly endTime?: string;
   /** Runs in a row that did not succeed, this one included. */
   readonly failures?: number;
-  /** Of a backup that succeeded: how many claims had a problem, which `message` tells. */
+  /** Of a run that succeeded: how many claims had a problem, which `message` tells. */
   readonly warnings?: number;
 }
 
@@ -151,6 +156,8 @@ export interface BackupRestoreStatus {
   readonly message?: string;
   readonly warnings?: readonly string[];
   readonly claims?: readonly RestoredClaim[];
+  /** Set before the first object is created: a second attempt takes what has appeared since for the work of the first. */
+  readonly objectsSince?: string;
 }
 
 export interface BackupRestore extends KubeObject {

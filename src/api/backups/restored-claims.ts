@@ -28,9 +28,11 @@ export function unboundClaim(claim: PersistentVolumeClaim, restore: string | und
   );
   const source =
     restore === undefined ? undefined : { apiGroup: BACKUP_GROUP, kind: BACKUPRESTORES.kind, name: restore };
+  // A claim that is being deleted gets no volume.
+  const { deletionTimestamp: _when, deletionGracePeriodSeconds: _grace, ...metadata } = claim.metadata;
   return {
     ...claim,
-    metadata: { ...claim.metadata, annotations: Object.fromEntries(annotations) },
+    metadata: { ...metadata, annotations: Object.fromEntries(annotations) },
     spec: { ...spec, ...(source ? { dataSource: source, dataSourceRef: source } : {}) },
     status: { phase: 'Pending' },
   };

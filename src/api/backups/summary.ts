@@ -33,6 +33,7 @@ function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule, nowMs
     lastRun?.result === 'Incomplete' && `the last backup is incomplete: ${lastRun.message}`,
     Boolean(lastRun?.warnings) && `the last backup ${lastRun?.message}`,
     lastTrial?.result === 'Failed' && `the last trial restore failed: ${lastTrial.message}`,
+    Boolean(lastTrial?.warnings) && `the last trial ${lastTrial?.message}`,
     retentionFailure && `old backups were not removed: ${retentionFailure}`,
     !invalid &&
       !isRunning &&

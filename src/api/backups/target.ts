@@ -13,7 +13,7 @@ export interface Credentials {
 }
 
 export type Location =
-  | { readonly type: 's3'; readonly url: string }
+  | { readonly type: 's3'; readonly url: string; readonly bucketLookup?: string }
   | {
       readonly type: 'sftp';
       readonly user: string;
@@ -25,6 +25,8 @@ export type Location =
 
 const MAX_URL_LENGTH = 1024;
 const S3 = /^s3:(?:https?:\/\/)?(?:[a-z\d][a-z\d.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?\/(\w[\w./-]*)$/i;
+/** Whether the bucket's name goes into the host name or the path. In the URL, it needs no new field in existing clusters. */
+const [LOOKUP_OPTION, BUCKET_LOOKUPS] = ['?bucket-lookup=', ['dns', 'path']] as const;
 const SFTP_URL = /^sftp:\/\/(\w[\w.-]*)@([a-z\d][a-z\d.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?\/([\w./][\w./-]*)$/i;
 const SFTP_SHORT = /^sftp:(\w[\w.-]*)@([a-z\d][a-z\d.-]*):([\w./][\w./-]*)$/i;
 const KEY_TYPE = /^(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp(?:256|384|521))$/;
@@ -36,8 +38,10 @@ export function locationOf({ url, hostKey, region }: TargetPlace): Location {
   const invalid = new BackupError(`the target must be ${FORMS}, with only letters, digits and "._-" in names`);
   if (url.length > MAX_URL_LENGTH || url.split(/[/:]/).includes('..')) throw invalid;
   if (region !== undefined && !/^[\w-]{1,64}$/.test(region)) throw new BackupError('the region is invalid');
-  const s3 = S3.exec(url);
-  if (s3 && isPort(s3[1])) return { type: 's3', url };
+  const bucketLookup = BUCKET_LOOKUPS.find((style) => url.endsWith(LOOKUP_OPTION + style));
+  const plain = bucketLookup ? url.slice(0, url.lastIndexOf(LOOKUP_OPTION)) : url;
+  const s3 = S3.exec(plain);
+  if (s3 && isPort(s3[1])) return { type: 's3', url: plain, ...(bucketLookup && { bucketLookup }) };
   const [long, short] = [SFTP_URL.exec(url), SFTP_SHORT.exec(url)];
   const [user, host, port, path] = long ? long.slice(1) : [short?.[1], short?.[2], undefined, short?.[3]];
   if (user === undefined || host === undefined || path === undefined || !isPort(port)) throw invalid;

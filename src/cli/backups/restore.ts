@@ -59,9 +59,10 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
   let shown: string | undefined;
   const status = await follow(client, context, BACKUPRESTORES, created, (current) => {
     const { phase, message } = current.status ?? {};
-    if (phase === 'Failed') throw new CliError(printable(message ?? 'the restore failed'));
-    if (message !== undefined && message !== shown) context.stdout.write(`${printable((shown = message))}\n`);
+    if (phase !== 'Failed' && message !== undefined && message !== shown)
+      context.stdout.write(`${printable((shown = message))}\n`);
     return isFinished(current) ? current.status : undefined;
   });
   for (const warning of status.warnings ?? []) context.stderr.write(`Warning: ${printable(warning)}\n`);
+  if (status.phase === 'Failed') throw new CliError(printable(status.message ?? 'the restore failed'));
 }

@@ -5,19 +5,22 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { makeDirectories, renameForGood } from '../../base/directories.js';
+import { fromFirst, OUTDATED_COPY_HEADER, sourcesOf, type VolumeSource } from '../../api/backups/volume-sources.js';
 import { isNotFound } from '../../api/errors.js';
-import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
-import { nodesOfVolume, boundVolumeOf, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { keyOf } from '../../api/object.js';
+import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
+import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { lastHolderOf } from '../../api/storage/current-copies.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { moved, movesOf, standIn } from '../moved-volumes.js';
+import { printable } from '../printers/printable.js';
 
 type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
 
-const LAST_HOLDER = 'volumes.skein.dev/last-holder';
 const ENDING = '.tar';
 
 export function configure(command: Command, context: CliContext): void {
@@ -44,22 +47,46 @@ export function configure(command: Command, context: CliContext): void {
     });
 }
 
+/** A claim that cannot be saved does not keep the others from being saved. */
 export async function saveVolumes(client: HttpClient, directory: string, context: CliContext): Promise<void> {
   await makeDirectories(directory, 0o700);
-  for (const { claim, volume } of await volumesOf(client)) {
+  const all = (await claimsOf(client)).flatMap(({ claim, volume }) => {
     const { namespace = '', name = '' } = claim.metadata;
+    if (!volume && isFullyBound(claim))
+      context.stderr.write(`Warning: ${keyOf(claim)} has lost its PersistentVolume, so it has no data to save\n`);
     const file = join(directory, `${namespace}.${name}${ENDING}`);
-    if (existsSync(file)) throw new CliError(`${file} exists already: it is not overwritten`);
-    const path = archivePath(await machineOf(client, volume), volume);
+    return volume?.spec?.csi?.driver === SKEIN_DRIVER ? [{ key: keyOf(claim), volume, file }] : [];
+  });
+  const taken = all.find(({ file }) => existsSync(file));
+  if (taken) throw new CliError(`${taken.file} exists already: it is not overwritten`);
+  let failed = 0;
+  for (const { key, volume, file } of all) {
     try {
-      const content = await client.connection.stream({ path, accept: 'application/x-tar' });
-      await pipeline(content, createWriteStream(`${file}.part`, { mode: 0o600, flush: true }));
-      await renameForGood(`${file}.part`, file);
-    } catch (cause) {
-      await rm(`${file}.part`, { force: true });
-      throw new CliError(`cannot save the files of ${namespace}/${name}: ${systemText(cause)}`, 1, { cause });
+      const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list<Node>(NODES)).items);
+      const { source } = await fromFirst(sources, (one) => download(client, volume, one, file));
+      if (source.warning !== undefined) context.stderr.write(`Warning: ${key}: ${source.warning}\n`);
+      context.stdout.write(`files of ${key} saved to ${file}\n`);
+    } catch (error) {
+      failed++;
+      context.stderr.write(`cannot save the files of ${key}: ${printable(systemText(error))}\n`);
     }
-    context.stdout.write(`files of ${namespace}/${name} saved to ${file}\n`);
+  }
+  if (failed > 0) throw new CliError(`${failed} of ${all.length} claims were not saved`);
+}
+
+async function download(client: HttpClient, volume: PersistentVolume, { node, warning }: VolumeSource, file: string) {
+  const headers = { [OUTDATED_COPY_HEADER]: String(warning !== undefined) };
+  try {
+    const content = await client.connection.stream({
+      path: archivePath(node, volume),
+      accept: 'application/x-tar',
+      headers,
+    });
+    await pipeline(content, createWriteStream(`${file}.part`, { mode: 0o600, flush: true }));
+    await renameForGood(`${file}.part`, file);
+  } catch (error) {
+    await rm(`${file}.part`, { force: true });
+    throw error;
   }
 }
 
@@ -71,14 +98,15 @@ async function loadVolumes(
 ): Promise<void> {
   const files = (await readdir(directory)).filter((name) => name.endsWith(ENDING)).toSorted();
   if (files.length === 0) throw new CliError(`${directory} holds no files of claims`);
-  const present = await volumesOf(client);
+  const present = await claimsOf(client);
   let failed = 0;
   for (const file of files) {
     const [namespace = '', ...rest] = file.slice(0, -ENDING.length).split('.');
     const name = rest.join('.');
     const found = present.find(({ claim }) => claim.metadata.namespace === namespace && claim.metadata.name === name);
     try {
-      if (!found) throw new CliError('there is no such claim with a volume of a class of skein');
+      if (found?.volume?.spec?.csi?.driver !== SKEIN_DRIVER)
+        throw new CliError('there is no such claim with a volume of a class of skein');
       const volume = await moved(client, found.volume, moves);
       await client.connection.request({
         method: 'PUT',
@@ -96,29 +124,24 @@ async function loadVolumes(
   if (failed > 0) throw new CliError(`${failed} of ${files.length} claims did not get their files`);
 }
 
-async function volumesOf(client: HttpClient) {
+async function claimsOf(client: HttpClient) {
   const [claims, volumes] = await Promise.all([
     client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
     client.list<PersistentVolume>(PERSISTENTVOLUMES),
   ]);
   const byName = new Map(volumes.items.map((volume) => [volume.metadata.name, volume]));
-  return claims.items.flatMap((claim) => {
-    const volume = boundVolumeOf(claim, (name) => byName.get(name));
-    return volume?.spec?.csi?.driver === SKEIN_DRIVER ? [{ claim, volume }] : [];
-  });
+  return claims.items.map((claim) => ({ claim, volume: boundVolumeOf(claim, (name) => byName.get(name)) }));
 }
 
+const leaseOf = (client: HttpClient, { metadata }: PersistentVolume) =>
+  client.get<Lease>(LEASES, 'kube-system', writeLeaseName(metadata.name ?? '')).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+    return undefined;
+  });
+
 /** The machine that has the volume itself: of those with copies the one that writes to it, or did last. */
-async function machineOf(client: HttpClient, volume: PersistentVolume): Promise<string> {
-  const [first = ''] = nodesOfVolume(volume);
-  try {
-    const lease = await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume.metadata.name ?? ''));
-    return lease.spec?.holderIdentity || lease.metadata.annotations?.[LAST_HOLDER] || first;
-  } catch (error) {
-    if (isNotFound(error)) return first;
-    throw error;
-  }
-}
+const machineOf = async (client: HttpClient, volume: PersistentVolume) =>
+  lastHolderOf(await leaseOf(client, volume)) ?? nodesOfVolume(volume)[0] ?? '';
 
 const archivePath = (node: string, { metadata }: PersistentVolume) =>
   `/api/v1/nodes/${node}/proxy/skein/v1/volume-archives/${metadata.name}`;

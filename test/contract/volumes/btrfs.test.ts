@@ -22,6 +22,8 @@ import { VolumeGuard } from '../../../src/node/volumes/replicated/guard.js';
 import { mountWriters, poolWriters } from '../../../src/node/volumes/replicated/writers.js';
 import { STALL_MS } from '../../../src/node/volumes/replicated/pace.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
+import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
+import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 
 const MIB = 2 ** 20;
@@ -439,6 +441,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
         get: () => ({ ...volume, metadata: { ...volume.metadata, annotations: { [COPIES]: 'here' } } }),
       } as never,
       frozen: (_name, where, use) => use(where),
+      frozenCopy: () => Promise.resolve(false),
+      trash: new Trash({ clock: new ManualClock(), log: silentLogger, disk: new PoolTrashDisk(systemCommand, pool) }),
       isCopy: () => Promise.resolve(false),
       has: async (name) => (await pool.find(name)) !== undefined,
       unpacked: () => Promise.resolve(),

@@ -181,6 +181,8 @@ async function createAgent(site: Site, node: string, root: string) {
     claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
     node,
     frozen: (volume, path, use) => volumes.frozen(volume, path, use),
+    frozenCopy: (...args) => volumes.frozenCopy(...args),
+    trash: new Trash({ ...deps, disk: new PoolTrashDisk(command, deps.pool) }),
     has: (volume) => volumes.has(volume),
     isCopy: (volume) => volumes.isCopy(volume),
     unpacked: (volume) => volumes.unpacked(volume),
@@ -320,8 +322,8 @@ export class Machine {
     return this.archive({ method: 'PUT', body: execFileSync('tar', ['-C', this.root, '-c', 'rows']) });
   }
 
-  save(): Promise<number> {
-    return this.archive({});
+  save(headers = {}): Promise<number> {
+    return this.archive({ headers });
   }
 
   private async archive(init: RequestInit): Promise<number> {

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { OUTDATED_COPY_HEADER } from '../../../src/api/backups/volume-sources.js';
 import { EVENTS, LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { nodesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
@@ -82,6 +83,19 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual([await a.save(), await b.save()], [409, 200]);
     await a.volumes.fill('twin', 10 * MIB, { volume: 'data', homes: ['a', 'b'] });
     assert.equal(await a.read('twin'), 'new');
+  });
+
+  it('is saved from its final copy, and from an older one only if the caller accepts that', async () => {
+    await a.keepCopy('older', { term: 3, count: 8 });
+    await b.keepCopy('final', { term: 3, count: 9 });
+    await start('gone', '3.9');
+    assert.deepEqual(
+      [await a.save(), await a.save({ [OUTDATED_COPY_HEADER]: 'true' }), await b.save()],
+      [409, 200, 200],
+    );
+    let rows = '';
+    await b.volumes.frozenCopy('data', false, async (path) => void (rows = await readFile(join(path, 'rows'), 'utf8')));
+    assert.equal(rows, 'final');
   });
 
   it('gives a clone of itself, whatever snapshot of that name another volume has there', async () => {

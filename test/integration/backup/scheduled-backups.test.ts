@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { chown, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { generateKey, PASSPHRASE, sftpServer, type BackupServer } from '../../e2e/harness/backup-servers.js';
@@ -72,6 +72,17 @@ describe('scheduled backups', function () {
     await running('shop', name);
   }
 
+  /** As `skein up` applies it. Resolves with the ports that the Service then has. */
+  async function applyService(namespace: string, ...ports: number[]): Promise<number[]> {
+    const spec = { ports: ports.map((port) => ({ name: `p${port}`, port })) };
+    const service = { apiVersion: 'v1', kind: 'Service', metadata: { name: 'web' }, spec };
+    const path = inside(namespace, 'services/web?fieldManager=compose&force=true');
+    const { body, text } = await api.send('PATCH', path, JSON.stringify(service), {
+      type: 'application/apply-patch+yaml',
+    });
+    return body?.spec?.ports.map(({ port }: Json) => port) ?? assert.fail(text);
+  }
+
   async function pushImage(): Promise<void> {
     const upload = async (text: string, mediaType: string) => {
       const { status } = await api.send('POST', `/v2/shop/web/blobs/uploads/?digest=${digestOf(text)}`, text, {
@@ -123,6 +134,12 @@ describe('scheduled backups', function () {
     await writeFile(await rowsOf('shop', 'db', second), 'rows of db');
     await chown(await rowsOf('shop', 'db', second), 999, 998);
     await writeFile(await rowsOf('shop', 'files', worker), 'rows of files');
+    const deep = `${'d'.repeat(249)}/`.repeat(20);
+    await must('mkdir', ['-p', join(dirname(await rowsOf('shop', 'files', worker)), deep)]);
+    await applyService('shop', 80, 81);
+    // It stays Terminating for as long as its pod runs.
+    await api.send('DELETE', inside('shop', 'persistentvolumeclaims/files'));
+    assert.ok((await api.get(inside('shop', 'persistentvolumeclaims/files'))).metadata.deletionTimestamp);
   });
   eachGoesOn();
   after(async function () {
@@ -143,6 +160,7 @@ describe('scheduled backups', function () {
       return lastTrial?.endTime !== undefined && lastTrial;
     });
     assert.deepEqual([trial.result, trial.backup], ['Succeeded', good], trial.message);
+    assert.match(trial.message, / and 2 volumes$/);
     assert.match(await ok('status'), /^default +\S+ ago +\S+ ago +Succeeded /m);
     assert.match((await api.send('GET', '/metrics')).text, /^skein_backup_age_seconds\{schedule="default"\} \d+$/m);
   });
@@ -244,6 +262,13 @@ describe('scheduled backups', function () {
     assert.equal((await api.get(inside('copy', 'secrets/login'))).data.password, btoa('before'));
     assert.equal(await layerOf('copy'), LAYER);
     await running('copy', 'db');
+    assert.deepEqual(await applyService('copy', 80), [80]);
+  });
+
+  it('fail a restore that has nothing to restore', async () => {
+    const { code, err } = await attempt('backup', 'restore', 'shop', '--as', 'copy');
+    assert.equal(code, 1);
+    assert.match(err, /PersistentVolumeClaim db exists and was left as it is.*nothing was restored/s);
   });
 
   it('restore one claim, but not over one that exists', async () => {

@@ -124,7 +124,7 @@ async function portFlags(): Promise<string[]> {
     await rm(rows);
     assert.match(
       await refused('volume', 'load', files),
-      /absent: there is no such claim.*db.v1: .*tar ended.*2 of 2 claims/s,
+      /absent: there is no such claim.*db.v1: .*the archive is cut short.*2 of 2 claims/s,
     );
     assert.equal(existsSync(rows), false);
   });

@@ -1,5 +1,5 @@
 /** What the backup controllers have done outside the API. Every method throws an error whose message is for the operator. */
-import type { BackupName, Manifest, StoredBackup } from '../../../api/backups/catalog.js';
+import type { BackupName, Manifest, Problem, StoredBackup } from '../../../api/backups/catalog.js';
 import type { StoredObject } from '../../../api/backups/contents.js';
 import type { BackupTarget, Part } from '../../../api/backups/resources.js';
 import type { Hook } from './hooks.js';
@@ -11,6 +11,15 @@ export interface VolumeJob {
   readonly volume: string;
   readonly node: string;
   readonly capacityBytes: number;
+  /** Whether a copy that may lack the last writes will do. */
+  readonly orOutdated?: boolean;
+}
+
+export interface Trial {
+  /** What was restored. */
+  readonly message: string;
+  /** The volumes that were not. */
+  readonly problems: readonly Problem[];
 }
 
 /** The store at one revision. */
@@ -32,12 +41,12 @@ export interface OpenTarget {
   saveImages(name: BackupName, blobs: ReadonlyMap<string, number>): Promise<Part>;
   forget(snapshots: readonly string[]): Promise<void>;
   prune(repack: boolean): Promise<void>;
-  /** Restores all of it into a scratch directory. Resolves with what was done. */
-  tryRestore(backup: StoredBackup): Promise<string>;
+  /** Restores all of it, and throws that away. */
+  tryRestore(backup: StoredBackup): Promise<Trial>;
   manifestOf(backup: StoredBackup): Promise<Manifest>;
   objectsOf(backup: StoredBackup, wanted: (stored: StoredObject) => boolean): Promise<StoredObject[]>;
-  /** Throws `ERR_NO_ROOM` when another node might do. */
-  loadVolume(part: Part, node: string, volume: string): Promise<void>;
+  /** Resolves with how the volume differs from what was saved. Throws `ERR_NO_ROOM` when another node might do, and `ERR_UNUSABLE_ARCHIVE` when none will. */
+  loadVolume(part: Part, node: string, volume: string): Promise<string | undefined>;
   loadImages(part: Part, blobs: ReadonlyMap<string, number>): Promise<void>;
 }
 

@@ -1,12 +1,12 @@
 /**
  * One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that fails does not stop
- * the others. What a namespace's users can cause at will, a failing command or a deleted claim, is only a warning.
+ * the others. What a namespace's users can cause at will, a failing command or a claim that is deleted or Lost, is only a warning.
  */
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { BackupError, BACKUPRESTORES, type BackupRestore, type Part } from '../../../api/backups/resources.js';
+import { fromFirst, sourcesOf } from '../../../api/backups/volume-sources.js';
 import { isNotFound } from '../../../api/errors.js';
-import { isReady } from '../../../api/readiness.js';
 import { blobsOf, recordOf } from '../../../api/registry/records.js';
 import {
   CONFIGMAPS,
@@ -17,13 +17,15 @@ import {
   PERSISTENTVOLUMES,
   PODS,
 } from '../../../api/resource.js';
-import { capacityOf, claimNamesOf, nodesOfVolume, writeLeaseName } from '../../../api/storage/claims.js';
+import { capacityOf, claimNamesOf, isReservedFor, writeLeaseName } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Majority } from '../majority.js';
+import { isPodTerminated } from '../pod-state.js';
 import type { BackupActions, OpenTarget, VolumeJob } from './actions.js';
 import { hookOf, NAMESPACE_HOOK_SECONDS } from './hooks.js';
 
@@ -32,11 +34,11 @@ export interface BackupRunDeps {
   readonly clock: Clock;
   readonly events: EventRecorder;
   readonly actions: BackupActions;
+  readonly majority: Pick<Majority, 'confirm'>;
   readonly target: OpenTarget;
   readonly signal: AbortSignal;
 }
 
-const LAST_HOLDER = 'volumes.skein.dev/last-holder';
 /** For all volumes of one namespace together, so that the others are saved before the run's deadline. */
 const NAMESPACE_VOLUME_HOURS = 12;
 
@@ -58,8 +60,12 @@ export class BackupRun {
     const { target, actions } = this.deps;
     const hadMajority = actions.hasMajority();
     const capture = await target.capture(withKeys);
-    if (!hadMajority || !actions.hasMajority())
+    if (!hadMajority || !actions.hasMajority() || !(await this.deps.majority.confirm()))
       this.problems.push({ message: 'it was taken without a majority of the registered peers, so it may be outdated' });
+    for (const { metadata } of objectsOf(capture.objects, NAMESPACES).filter((one) => one.metadata.deletionTimestamp)) {
+      const message = `the namespace ${metadata.name} was being deleted, so objects of it may be missing`;
+      this.problems.push({ namespace: metadata.name ?? '', message, isWarning: true });
+    }
     await this.saveClaims(capture.objects);
     const images = await this.saveImages(capture.objects);
     const manifest: Manifest = {
@@ -83,6 +89,7 @@ export class BackupRun {
       const data = dataOf(claim);
       if (data === 'restoring' && awaited.has(claim.metadata.uid ?? ''))
         this.report(claim, 'it is still being restored');
+      if (data === 'lost') this.warn(claim, 'it has lost its PersistentVolume, so it has no data to save');
       if (data !== 'saved') continue;
       await this.saveClaim(claim).catch(async (error: unknown) => {
         this.deps.signal.throwIfAborted();
@@ -92,10 +99,18 @@ export class BackupRun {
     }
   }
 
-  private isDeleted({ metadata: { namespace = '', name = '', uid } }: PersistentVolumeClaim): Promise<boolean> {
-    return this.deps.client
-      .get(PERSISTENTVOLUMECLAIMS, namespace, name)
-      .then(({ metadata }) => metadata.uid !== uid || metadata.deletionTimestamp !== undefined, isNotFound);
+  /** A Terminating claim that a pod still uses is not deleted yet. False when the API cannot tell. */
+  private async isDeleted({ metadata: { namespace = '', name = '', uid } }: PersistentVolumeClaim): Promise<boolean> {
+    const { client } = this.deps;
+    try {
+      const { metadata } = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
+      if (metadata.uid !== uid) return true;
+      if (metadata.deletionTimestamp === undefined) return false;
+      const { items } = await client.list<Pod>(PODS, { namespace });
+      return !items.some((pod) => !isPodTerminated(pod) && claimNamesOf(pod).includes(name));
+    } catch (error) {
+      return isNotFound(error);
+    }
   }
 
   private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
@@ -109,20 +124,24 @@ export class BackupRun {
     // The files are still worth having. One problem for each claim keeps the manifest small.
     if (failures[0] !== undefined) this.warn(saved, failures[0]);
     const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
-    const node = await this.holderOf(volume);
-    if (!isReady(await client.get<Node>(NODES, '', node))) throw new BackupError(`its node ${node} is not ready`);
+    if (!isReservedFor(volume, saved)) throw new BackupError('its volume belongs to another claim now');
+    const sources = sourcesOf(volume, await this.leaseOf(volume), (await client.list<Node>(NODES)).items);
     const job = {
       namespace,
       claim,
-      node,
       volume: volume.spec?.csi?.volumeHandle ?? '',
       capacityBytes: capacityOf(volume).value,
     };
-    this.volumes.push({ namespace, claim, node, ...(await this.saveVolume(job)) });
+    const { source, saved: part } = await fromFirst(sources, ({ node, warning }) =>
+      this.saveVolume({ ...job, node, orOutdated: warning !== undefined }),
+    );
+    this.volumes.push({ namespace, claim, node: source.node, ...part });
+    if (source.warning !== undefined) this.warn(saved, source.warning);
   }
 
   private async saveVolume(job: VolumeJob): Promise<Part> {
-    const { clock, target } = this.deps;
+    const { clock, target, signal } = this.deps;
+    signal.throwIfAborted();
     const [spentMs, beganMs] = [this.volumeMs.get(job.namespace) ?? 0, clock.monotonicMs()];
     const leftMs = NAMESPACE_VOLUME_HOURS * 3_600_000 - spentMs;
     const tooLong = new BackupError(`the namespace has used its ${NAMESPACE_VOLUME_HOURS} hours for volumes`);
@@ -139,16 +158,13 @@ export class BackupRun {
     }
   }
 
-  /** Of the machines with a copy, the one that writes to the volume, or did last. */
-  private async holderOf(volume: PersistentVolume): Promise<string> {
-    const lease = await this.deps.client
-      .get<Lease>(LEASES, 'kube-system', writeLeaseName(volume.metadata.name ?? ''))
+  private leaseOf({ metadata }: PersistentVolume): Promise<Lease | undefined> {
+    return this.deps.client
+      .get<Lease>(LEASES, 'kube-system', writeLeaseName(metadata.name ?? ''))
       .catch((error: unknown) => {
         if (!isNotFound(error)) throw error;
+        return undefined;
       });
-    return (
-      lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER] || (nodesOfVolume(volume)[0] ?? '')
-    );
   }
 
   private async runHookOf(pod: Pod): Promise<string | undefined> {
@@ -191,7 +207,7 @@ export class BackupRun {
 
   /** A command's output may hold secrets, so it is not in the Event either. */
   private warn(claim: PersistentVolumeClaim, message: string): void {
-    const text = `In backup ${this.name.id} a pod's command failed or this claim was deleted; the BackupSchedule ${this.name.schedule} says more`;
+    const text = `Backup ${this.name.id} has a warning about this claim, such as a command that failed; the BackupSchedule ${this.name.schedule} says more`;
     this.record(claim, { message, isWarning: true }, 'BackupWarning', text);
   }
 

@@ -8,6 +8,7 @@ import { CLUSTER_REGISTRY } from '../../../api/registry/names.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SERVICES, type ResourceRef } from '../../../api/resource.js';
 import type { Job } from '../../../api/types/batch-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service } from '../../../api/types/core-v1.js';
+import type { ManagedFieldsEntry } from '../../../api/types/meta-v1.js';
 import type { RoleBinding } from '../../../api/types/rbac-v1.js';
 import { isRecord } from '../../../base/is-record.js';
 import { isPodTerminated } from '../pod-state.js';
@@ -18,6 +19,8 @@ export interface PlannedObject {
   /** As in the backup. Owners are set when all objects have their new uids. */
   readonly uid: string;
   readonly owners: readonly OwnerReference[];
+  /** Who owned which fields. Without them, a later apply would not remove the fields that it no longer sets. */
+  readonly managers: readonly ManagedFieldsEntry[];
   /** Of a claim that gets data. */
   readonly volume?: SavedVolume | undefined;
 }
@@ -63,7 +66,9 @@ export function planNamespace(
 ): NamespacePlan {
   const dataOf = claimClassifier(objectsOf<PersistentVolume>(stored, PERSISTENTVOLUMES));
   const own = stored.filter(
-    ({ object: { metadata } }) => metadata.namespace === namespace && !metadata.deletionTimestamp,
+    (one) =>
+      one.object.metadata.namespace === namespace &&
+      (!one.object.metadata.deletionTimestamp || isOf(one, PERSISTENTVOLUMECLAIMS)),
   );
   const selecting = new Set(
     objectsOf<Service>(own, SERVICES).flatMap(({ metadata, spec }) => (spec?.selector ? [metadata.name] : [])),
@@ -77,8 +82,8 @@ export function planNamespace(
     if ((claim !== undefined && !(isClaim && name === claim)) || isDerived(one, selecting)) continue;
     const data = isClaim ? dataOf(one.object as PersistentVolumeClaim) : undefined;
     const volume = isClaim ? saved.get(name) : undefined;
-    if (data === 'transient') continue;
-    if (data === 'foreign' || data === 'restoring' || (data === 'saved' && !volume)) {
+    if (data === 'transient' || (data === 'unbound' && one.object.metadata.deletionTimestamp)) continue;
+    if (data === 'foreign' || data === 'restoring' || data === 'lost' || (data === 'saved' && !volume)) {
       warnings.push(`claim ${name} was not restored: the backup does not have its data`);
       continue;
     }
@@ -88,7 +93,7 @@ export function planNamespace(
     const object = placed(changed, toNamespace, toClaim ?? name);
     const version = object.apiVersion?.split('/').at(-1) ?? '';
     const resource = { group: one.group, version, resource: one.resource, kind: object.kind ?? '', namespaced: true };
-    objects.push({ resource, object, uid, owners, volume });
+    objects.push({ resource, object, uid, owners, managers: managersOf(one.object), volume });
   }
   return { objects: objects.sort((a, b) => rankOf(a.resource) - rankOf(b.resource)), warnings };
 }
@@ -106,6 +111,10 @@ function isDerived(
   const conditions = kind === 'batch/jobs' ? (object as Job).status?.conditions : undefined;
   return conditions?.some(({ type, status }) => ['Complete', 'Failed'].includes(type) && status === 'True') ?? false;
 }
+
+/** The status is not restored, so nobody owns any of it. */
+export const managersOf = ({ metadata }: KubeObject): ManagedFieldsEntry[] =>
+  (metadata.managedFields ?? []).filter(({ subresource }) => subresource !== 'status');
 
 /** A new object with the content of an old one. */
 export function placed(original: KubeObject, namespace: string | undefined, name: string): KubeObject {

@@ -1,4 +1,4 @@
-/** Chooses the backup of a BackupRestore and creates its objects. Nothing that exists is changed, so it can be done twice. */
+/** Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, so it can be done twice. */
 import { candidates, restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { BackupError, type BackupRestore, type RestoredClaim } from '../../../api/backups/resources.js';
@@ -17,7 +17,7 @@ import type { ConfigMap, PersistentVolumeClaim } from '../../../api/types/core-v
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { OpenTarget } from './actions.js';
-import { placed, planNamespace, type PlannedObject } from './namespace-plan.js';
+import { managersOf, placed, planNamespace, type PlannedObject } from './namespace-plan.js';
 
 /** Each costs a request to the target. */
 const MAX_MANIFESTS_READ = 50;
@@ -67,6 +67,8 @@ const find = (client: Client, resource: ResourceRef, namespace: string | undefin
 export class ObjectRestore {
   readonly claims: RestoredClaim[] = [];
   readonly warnings: string[] = [];
+  /** How many objects this restore has made. */
+  created = 0;
   /** By the uid in the backup. */
   private readonly uids = new Map<string, string>();
 
@@ -85,12 +87,14 @@ export class ObjectRestore {
     const home = await this.ensure(NAMESPACES, placed(original, undefined, toNamespace));
     if (home.object.metadata.deletionTimestamp)
       throw new BackupError(`the namespace ${toNamespace} is still being deleted`);
+    if (home.isNew) await this.setMetadata(NAMESPACES, home.object, [], managersOf(original));
     if (spec.claim === undefined) await this.restoreImages(stored, manifest, home.object);
     const { objects, warnings } = planNamespace(stored, manifest, metadata.name ?? '', spec);
     this.warnings.push(...problemsOf(manifest, spec).map(restoreWarning), ...warnings);
     const created: PlannedObject[] = [];
     for (const planned of objects) if (await this.create(planned)) created.push(planned);
-    for (const planned of created) await this.setOwners(planned);
+    for (const { resource, object, owners, managers } of created)
+      await this.setMetadata(resource, object, owners, managers);
   }
 
   private async restoreImages(
@@ -131,7 +135,7 @@ export class ObjectRestore {
       return isNew;
     } catch (error) {
       // Without its claim, a StatefulSet would start on an empty one.
-      if (volume || !(error instanceof ApiError) || error.code >= 500 || error.code === 429) throw error;
+      if (volume || !isRefusal(error)) throw error;
       this.warnings.push(`${resource.kind} ${name} was not restored: ${errorText(error)}`);
       return false;
     }
@@ -141,18 +145,39 @@ export class ObjectRestore {
     return isRestoredClaim(claim) && claim.spec?.dataSourceRef?.name === this.restore.metadata.name;
   }
 
-  private async setOwners({ resource, object: { metadata }, owners }: PlannedObject): Promise<void> {
+  /** In a second write, because a create makes its client the owner of every field. */
+  private async setMetadata(
+    resource: ResourceRef,
+    { metadata: { namespace = '', name = '' } }: KubeObject,
+    owners: PlannedObject['owners'],
+    managedFields: PlannedObject['managers'],
+  ): Promise<void> {
     const ownerReferences = owners.flatMap((owner) => {
       const uid = this.uids.get(owner.uid);
       return uid === undefined ? [] : [{ ...owner, uid }];
     });
-    if (ownerReferences.length === 0) return;
-    await this.client.patch(resource, metadata.namespace ?? '', metadata.name ?? '', 'merge', {
-      metadata: { ownerReferences },
-    });
+    const patches = [{ ownerReferences }, { managedFields }].filter((patch) => Object.values(patch).flat().length > 0);
+    for (const metadata of patches) {
+      await this.client.patch(resource, namespace, name, 'merge', { metadata }).catch((error: unknown) => {
+        if (isNotFound(error)) return;
+        if (!isRefusal(error)) throw error;
+        this.warnings.push(
+          `${resource.kind} ${name} was restored without its ${Object.keys(metadata).join()}: ${errorText(error)}`,
+        );
+      });
+    }
   }
 
   private async ensure(resource: ResourceRef, object: KubeObject) {
+    const result = await this.findOrCreate(resource, object);
+    // An earlier attempt may have been interrupted before it set the owners.
+    const since = this.restore.status?.objectsSince;
+    const isNew = result.isNew || (since !== undefined && (result.object.metadata.creationTimestamp ?? '') >= since);
+    this.created += Number(isNew);
+    return { object: result.object, isNew };
+  }
+
+  private async findOrCreate(resource: ResourceRef, object: KubeObject) {
     const { namespace = '', name = '' } = object.metadata;
     // Asked first: a Service that exists would be refused for its node port, not for its name.
     const present = await find(this.client, resource, namespace, name);
@@ -165,6 +190,9 @@ export class ObjectRestore {
     }
   }
 }
+
+/** Whether trying again would get the same answer. */
+const isRefusal = (error: unknown) => error instanceof ApiError && error.code < 500 && error.code !== 429;
 
 function concerns(stored: StoredObject, namespace: string): boolean {
   const { metadata } = stored.object;

@@ -4,11 +4,11 @@
  * | phase | done in it |
  * |---|---|
  * | none | the backup is chosen; a failure here is final, since nothing has been changed |
- * | `RestoringObjects` | the namespace, its images and its objects are created |
+ * | `RestoringObjects` | the namespace, its images and its objects are created; it fails if there is nothing to create |
  * | `WaitingForNodes` | nothing, until `minNodes` are ready |
- * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried |
+ * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
  */
-import { candidates } from '../../../api/backups/catalog.js';
+import { candidates, type StoredBackup } from '../../../api/backups/catalog.js';
 import {
   BACKUPRESTORES,
   hasBackupCode,
@@ -19,10 +19,11 @@ import {
 import { isNotFound } from '../../../api/errors.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS, STORAGECLASSES } from '../../../api/resource.js';
-import { ANNOTATION } from '../../../api/storage/claims.js';
+import { ANNOTATION, isFullyBound } from '../../../api/storage/claims.js';
 import type { StatefulSet } from '../../../api/types/apps-v1.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
+import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Controller, ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
@@ -43,6 +44,10 @@ interface Progress {
   /** By claim uid: the node that has all of the data, and the last failure. */
   readonly loaded: Map<string, string>;
   readonly failures: Map<string, { readonly atMs: number; readonly why: string }>;
+  /** By claim uid: why its archive can never be unpacked. */
+  readonly unusable: Map<string, string>;
+  /** The uids of the claims that were seen with their data. */
+  readonly bound: Set<string>;
 }
 
 export function restoreController(deps: BackupControllerDeps, informer: Informer<BackupRestore>): Controller {
@@ -55,7 +60,12 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
   async function advance(restore: BackupRestore, signal: AbortSignal): Promise<ReconcileResult | void> {
     const phase = restore.status?.phase;
     if (phase === 'Completed' || phase === 'Failed') return void progress.delete(restore.metadata.uid);
-    const state = progress.get(restore.metadata.uid) ?? { loaded: new Map(), failures: new Map() };
+    const state = progress.get(restore.metadata.uid) ?? {
+      loaded: new Map(),
+      failures: new Map(),
+      unusable: new Map(),
+      bound: new Set(),
+    };
     progress.set(restore.metadata.uid, state);
     try {
       if (phase === undefined) await choose(restore, signal);
@@ -87,11 +97,28 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
   async function restoreObjects(restore: BackupRestore, signal: AbortSignal): Promise<void> {
     const target = await actions.open(restore.spec.target, signal);
     const work = new ObjectRestore(client, target, restore);
-    for (const backup of candidates(await target.list(), restore.status?.backup).slice(0, 1)) await work.run(backup);
-    const { claims, warnings } = work;
+    const backups = await target.list();
+    await update(restore, { objectsSince: restore.status?.objectsSince ?? rfc3339(clock.nowMs()) });
+    for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) {
+      if (restore.spec.backup === undefined) work.warnings.push(...passedOver(backups, backup));
+      await work.run(backup);
+    }
+    const { claims, warnings, created } = work;
     const more = warnings.length > MAX_WARNINGS ? [`and ${warnings.length - MAX_WARNINGS} more`] : [];
     const phase = (restore.spec.minNodes ?? 0) > 1 ? 'WaitingForNodes' : 'RestoringVolumes';
-    await update(restore, { phase, claims, warnings: [...warnings.slice(0, MAX_WARNINGS), ...more] });
+    const status = { claims, warnings: [...warnings.slice(0, MAX_WARNINGS), ...more] };
+    const hasWork = restore.spec.claim === undefined ? created + claims.length > 0 : claims.length > 0;
+    if (hasWork) return update(restore, { ...status, phase });
+    await fail(
+      restore,
+      'nothing was restored: objects that exist are left as they are, so delete them first, or restore under another name',
+      status,
+    );
+  }
+
+  async function fail(restore: BackupRestore, message: string, status: BackupRestoreStatus = {}): Promise<void> {
+    await update(restore, { ...status, phase: 'Failed', message });
+    events.event(restore, 'Warning', 'RestoreFailed', message);
   }
 
   async function awaitNodes(restore: BackupRestore): Promise<void> {
@@ -119,7 +146,8 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     const next: (readonly [RestoredClaim, string])[] = [];
     for (const [wanted, around] of await surroundings(claims)) {
       const step = planRestoredClaim(wanted, { ...around, formerNodes, isSettled });
-      if (step.type === 'done') continue;
+      if (around.claim && isFullyBound(around.claim)) state.bound.add(wanted.uid);
+      if (step.type === 'done' || state.unusable.has(wanted.uid)) continue;
       if (step.type === 'select') await select(wanted, step.node);
       const failure = state.failures.get(wanted.uid);
       const isPaused = failure !== undefined && clock.monotonicMs() - failure.atMs < RETRY_MS;
@@ -128,14 +156,25 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
       const why = step.type === 'wait' ? step.why : failure && `${failure.why} (retrying)`;
       waiting.push(why === undefined ? '' : `; claim ${wanted.namespace}/${wanted.name}: ${why}`);
     }
-    const message = `${claims.length - waiting.length} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
-    await update(restore, waiting.length > 0 ? { message } : { message, phase: 'Completed' });
-    if (waiting.length === 0) events.event(restore, 'Normal', 'RestoreCompleted', message);
+    const message = `${state.bound.size} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
+    if (waiting.length === 0) return finish(restore, state, message);
+    await update(restore, { message });
     // One that has not failed yet first, and then everything is looked at anew.
     const [first] = next.sort(
       ([a], [b]) => (state.failures.get(a.uid)?.atMs ?? 0) - (state.failures.get(b.uid)?.atMs ?? 0),
     );
     if (first) await load(restore, ...first, state, signal);
+  }
+
+  async function finish(restore: BackupRestore, { bound, unusable }: Progress, restored: string): Promise<void> {
+    const left = (restore.status?.claims ?? []).filter(({ uid }) => !bound.has(uid));
+    const told = left.map(
+      ({ namespace, name, uid }) => `claim ${namespace}/${name}: ${unusable.get(uid) ?? 'it was deleted'}`,
+    );
+    const message = [restored, ...told.slice(0, 3)].join('; ');
+    if (unusable.size > 0 || (left.length > 0 && bound.size === 0)) return fail(restore, message);
+    await update(restore, { message, phase: 'Completed' });
+    events.event(restore, 'Normal', 'RestoreCompleted', message);
   }
 
   async function surroundings(wanted: readonly RestoredClaim[]) {
@@ -172,9 +211,13 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     signal: AbortSignal,
   ) {
     try {
-      await (await actions.open(restore.spec.target, signal)).loadVolume(wanted.part, node, `pvc-${wanted.uid}`);
+      const target = await actions.open(restore.spec.target, signal);
+      const notes = await target.loadVolume(wanted.part, node, `pvc-${wanted.uid}`);
       state.loaded.set(wanted.uid, node);
       state.failures.delete(wanted.uid);
+      const { warnings = [] } = restore.status ?? {};
+      if (notes !== undefined && warnings.length < 2 * MAX_WARNINGS)
+        await update(restore, { warnings: [...warnings, `claim ${wanted.namespace}/${wanted.name}: ${notes}`] });
     } catch (error) {
       signal.throwIfAborted();
       state.failures.set(wanted.uid, { atMs: clock.monotonicMs(), why: errorText(error) });
@@ -184,6 +227,7 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
         'RestoreFailed',
         `claim ${wanted.namespace}/${wanted.name}: ${errorText(error)}`,
       );
+      if (hasBackupCode(error, 'ERR_UNUSABLE_ARCHIVE')) state.unusable.set(wanted.uid, errorText(error));
       if (hasBackupCode(error, 'ERR_NO_ROOM')) await select(wanted, undefined);
     }
   }
@@ -196,4 +240,10 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     followsChanges: false,
     step: advance,
   });
+}
+
+function passedOver(backups: readonly StoredBackup[], { id, cluster }: StoredBackup): string[] {
+  const newer = backups.filter((one) => one.cluster === cluster && one.manifest !== undefined && one.id > id);
+  if (newer.length === 0) return [];
+  return [`newer backups that lack some of it or have a warning about it: ${newer.length}; name one with --backup`];
 }

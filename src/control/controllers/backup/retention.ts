@@ -5,6 +5,7 @@
  * |---|---|
  * | of another cluster or schedule; a restored cluster is another cluster | never |
  * | in use by a restore, or just made | never |
+ * | the last with the data of a claim that still exists | never; see last-backups.ts |
  * | complete | unless the policy keeps it; the newest always stays |
  * | with problems only in some namespaces | as a complete one, but the policy is also applied to each namespace's own good backups |
  * | otherwise incomplete | once a newer one is complete. Until then the policy thins them out among themselves |
@@ -39,6 +40,9 @@ function keptBy(policy: Retention, newestFirst: readonly StoredBackup[]): Stored
   return [...newestFirst.slice(0, 1), ...kept];
 }
 
+/** Whether it has all of at least the namespaces that it does not name. */
+export const isUsable = (backup: StoredBackup): boolean => backup.complete || backup.affected.length > 0;
+
 export interface RetentionScope {
   readonly cluster: string;
   readonly schedule: string;
@@ -54,7 +58,6 @@ export function expiredBackups(backups: readonly StoredBackup[], scope: Retentio
   const own = backups.filter(({ cluster, schedule }) => cluster === scope.cluster && schedule === scope.schedule);
   const complete = own.filter((backup) => backup.complete);
   const sinceMs = complete[0]?.timeMs ?? -Infinity;
-  const isUsable = (backup: StoredBackup) => backup.complete || backup.affected.length > 0;
   const usable = own.filter(isUsable);
   const others = own.filter((backup) => backup.manifest !== undefined && !isUsable(backup) && backup.timeMs >= sinceMs);
   // So no namespace's problems change which backups another one keeps.
@@ -65,4 +68,10 @@ export function expiredBackups(backups: readonly StoredBackup[], scope: Retentio
   const mayStillRun = ({ id, manifest, timeMs }: StoredBackup) =>
     manifest === undefined && id !== scope.failed && scope.nowMs - timeMs < 2 * RUN_DEADLINE_MS;
   return own.filter((backup) => !kept.has(backup) && !scope.pinned.has(backup.id) && !mayStillRun(backup));
+}
+
+/** Why {@link expiredBackups} lets it go. */
+export function reasonToRemove(backup: StoredBackup): string {
+  if (backup.manifest === undefined) return 'it was never finished';
+  return backup.complete ? 'the retention policy no longer keeps it' : 'it is incomplete, and newer ones replace it';
 }

@@ -4,15 +4,11 @@
  * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a majority creates one, makes
  * complete backups, or removes anything.
  */
-import { backupId, listed, problemText, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
+import { backupId, problemText, type Manifest, type Problem } from '../../../api/backups/catalog.js';
 import {
   BackupError,
-  BACKUPRESTORES,
   BACKUPSCHEDULES,
-  DEFAULT_RETENTION,
   hasBackupCode,
-  isFinished,
-  type BackupRestore,
   type BackupSchedule,
   type BackupScheduleStatus,
   type Run,
@@ -24,16 +20,15 @@ import type { Controller, ReconcileResult } from '../../../client/controller.js'
 import type { Informer } from '../../../client/informer.js';
 import type { OpenTarget } from './actions.js';
 import { BackupRun } from './backup-run.js';
+import { cleanUp, firstFew } from './clean-up.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
-import { expiredBackups, RUN_DEADLINE_MS } from './retention.js';
+import { RUN_DEADLINE_MS } from './retention.js';
 import { planSchedule, type RunKind } from './schedule-plan.js';
 import { writeStatus } from './status.js';
 
 /** Also how late a step of the clock is noticed. */
 const LOOK_MS = 60_000;
 const BUSY_MS = 1_000;
-const MAX_LISTED = 200;
-const MAX_PROBLEMS_TOLD = 5;
 const FIELD = { backup: 'lastRun', trial: 'lastTrial' } as const;
 const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
 
@@ -116,7 +111,7 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
       .then((manifest) => outcomeOf(manifest, run), failed);
     // It is good whatever becomes of the pruning, which may take hours.
     if (outcome.status) await update(schedule, outcome.status);
-    return { ...outcome, status: await cleanUp(schedule, target, name.id, outcome) };
+    return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };
   }
 
   /** Some releases of restic overwrite a repository's key when `init` gets a wrong answer, so it runs only where none was ever seen. */
@@ -130,47 +125,11 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
         throw new BackupError(
           'the repository has disappeared from the target: to start a new one, delete the schedule and create it again',
         );
-      if (!actions.hasMajority())
+      if (!actions.hasMajority() || !(await deps.majority.confirm()))
         throw new BackupError('a repository is created only with a majority of the registered peers');
       await target.create();
     }
     await update(schedule, { repository: url });
-  }
-
-  async function cleanUp(
-    schedule: BackupSchedule,
-    target: OpenTarget,
-    id: string,
-    { result }: Outcome,
-  ): Promise<BackupScheduleStatus> {
-    const shown = (backups: readonly StoredBackup[]) => ({ backups: listed(backups).slice(0, MAX_LISTED) });
-    let backups: StoredBackup[] | undefined;
-    try {
-      backups = await target.list();
-      const restores = (await client.list<BackupRestore>(BACKUPRESTORES)).items.filter((one) => !isFinished(one));
-      if (!actions.hasMajority()) return shown(backups);
-      const inUse = restores.flatMap(({ spec, status }) => status?.backup ?? spec.backup ?? []);
-      const expired = new Set(
-        expiredBackups(backups, {
-          cluster: actions.clusterId,
-          schedule: schedule.metadata.name ?? '',
-          policy: schedule.spec.retention ?? DEFAULT_RETENTION,
-          nowMs: clock.nowMs(),
-          pinned: new Set(result === 'Failed' ? inUse : [...inUse, id]),
-          failed: result === 'Failed' ? id : undefined,
-        }),
-      );
-      if (expired.size > 0)
-        await target.forget([...expired].flatMap(({ manifest, parts }) => [manifest ?? [], parts].flat()));
-      backups = backups.filter((backup) => !expired.has(backup));
-      // After a failure the target may be full, and holds data that nothing names.
-      const isGood = result === 'Succeeded';
-      if (expired.size > 0 || !isGood || schedule.status?.retentionFailure) await target.prune(isGood);
-      return { ...shown(backups), retentionFailure: undefined };
-    } catch (error) {
-      deps.events.event(schedule, 'Warning', 'RetentionFailed', errorText(error));
-      return { ...(backups && shown(backups)), retentionFailure: errorText(error) };
-    }
   }
 
   /** Of the newest complete backup; after a partition, the status may name an older one. */
@@ -183,13 +142,15 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
     );
     if (!backup || backup.id < run.backup)
       throw new BackupError('the backup is missing from the repository, or a part of it is');
-    const message = await target.tryRestore(backup);
+    const { message, problems } = await target.tryRestore(backup);
+    const failure = failureIn(problems);
+    if (failure !== undefined) return { result: 'Failed', backup: backup.id, message: failure };
     const status = {
       lastGoodTrialTime: run.startTime,
       lastGoodBackup: backup.id,
       lastGoodTime: rfc3339(backup.timeMs),
     };
-    return { result: 'Succeeded', backup: backup.id, message, status };
+    return { result: 'Succeeded', backup: backup.id, ...withWarnings(message, problems), status };
   }
 
   return objectController(deps, {
@@ -202,14 +163,25 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
 }
 
 function outcomeOf({ id, problems, volumes, images }: Manifest, { startTime }: Run): Outcome {
-  const gaps = problems.filter(({ isWarning }) => !isWarning);
-  const told = (gaps.length > 0 ? gaps : problems).slice(0, MAX_PROBLEMS_TOLD).map(problemText);
-  if (problems.length > told.length) told.push(`and ${problems.length - told.length} more`);
-  if (gaps.length > 0) return { result: 'Incomplete', message: told.join('; ') };
+  const failure = failureIn(problems);
+  if (failure !== undefined) return { result: 'Incomplete', message: failure };
   const saved = `saved the objects${images ? ', the images' : ''} and ${volumes.length} volume${volumes.length === 1 ? '' : 's'}`;
-  const good = { result: 'Succeeded', status: { lastGoodBackup: id, lastGoodTime: startTime } } as const;
-  if (problems.length === 0) return { ...good, message: saved };
-  return { ...good, message: `${saved}, with warnings: ${told.join('; ')}`, warnings: problems.length };
+  return {
+    result: 'Succeeded',
+    status: { lastGoodBackup: id, lastGoodTime: startTime },
+    ...withWarnings(saved, problems),
+  };
 }
+
+/** Undefined if there are only warnings. */
+function failureIn(problems: readonly Problem[]): string | undefined {
+  const gaps = problems.filter(({ isWarning }) => !isWarning);
+  return gaps.length === 0 ? undefined : firstFew(gaps.map(problemText));
+}
+
+const withWarnings = (message: string, problems: readonly Problem[]) =>
+  problems.length === 0
+    ? { message }
+    : { message: `${message}, with warnings: ${firstFew(problems.map(problemText))}`, warnings: problems.length };
 
 const failed = (error: unknown): Outcome => ({ result: 'Failed', message: errorText(error) });

@@ -5,7 +5,8 @@ import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { pipeline } from 'node:stream/promises';
 import { BackupError } from '../../../api/backups/resources.js';
 import type { Bytes } from '../../../host/piped-command.js';
-import { ARCHIVES_PATH } from '../archives/volume-archives.js';
+import { ARCHIVES_PATH, HEADER, NO_ROOM, notesIn, TRIAL, UNUSABLE } from '../archives/protocol.js';
+import { checkedArchive } from '../archives/unpack-plan.js';
 
 /** How to reach a node's kubelet port; undefined when no address is known. */
 export type KubeletOf = (node: string) => RequestOptions | undefined;
@@ -30,7 +31,8 @@ async function refusalOf(node: string, response: IncomingMessage): Promise<Backu
   let text = '';
   for await (const chunk of response) if ((text += String(chunk)).length > MAX_ANSWER_LENGTH) break;
   const message = `node ${node} answers ${response.statusCode}: ${text.trim().slice(0, MAX_ANSWER_LENGTH)}`;
-  return new BackupError(message, response.statusCode === 507 ? 'ERR_NO_ROOM' : 'ERR_BACKUP');
+  if (response.statusCode === UNUSABLE) return new BackupError(message, 'ERR_UNUSABLE_ARCHIVE');
+  return new BackupError(message, response.statusCode === NO_ROOM ? 'ERR_NO_ROOM' : 'ERR_BACKUP');
 }
 
 export interface VolumePlace {
@@ -38,18 +40,25 @@ export interface VolumePlace {
   readonly volume: string;
 }
 
-/** The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`. */
+export interface ArchiveSource extends VolumePlace {
+  readonly maxBytes?: number | undefined;
+  /** Whether a copy that may lack the last writes will do. */
+  readonly orOutdated?: boolean | undefined;
+}
+
+/** The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`, or if a restore would refuse it. */
 export async function withArchive<T>(
   kubeletOf: KubeletOf,
-  { node, volume, maxBytes = Infinity }: VolumePlace & { readonly maxBytes?: number | undefined },
+  { node, volume, maxBytes = Infinity, orOutdated = false }: ArchiveSource,
   signal: AbortSignal,
   use: (content: Bytes) => Promise<T>,
 ): Promise<T> {
-  const request = requestTo(kubeletOf, node, { path: ARCHIVES_PATH + volume, signal });
+  const headers = { [HEADER.outdated]: String(orOutdated) };
+  const request = requestTo(kubeletOf, node, { path: ARCHIVES_PATH + volume, headers, signal });
   try {
     const response = await responseTo(request.end());
     if (response.statusCode !== 200) throw await refusalOf(node, response);
-    return await use(limited(response, maxBytes));
+    return await use(checkedArchive(limited(response, maxBytes)));
   } finally {
     request.destroy();
   }
@@ -63,21 +72,35 @@ async function* limited(content: Bytes, maxBytes: number): Bytes {
   }
 }
 
-/** Resolves when all files are on the node's disk. */
+export interface ArchiveDestination {
+  readonly node: string;
+  /** The name of a volume, or what a scratch volume for a trial must be like. */
+  readonly volume: string | { readonly bytes: number; readonly isDirectory: boolean };
+  readonly archiveBytes: number;
+}
+
+/** Resolves when all files are on the node's disk, with how they differ from the archive if they do. */
 export async function sendArchive(
   kubeletOf: KubeletOf,
-  { node, volume }: VolumePlace,
+  { node, volume, archiveBytes }: ArchiveDestination,
   signal: AbortSignal,
   content: Bytes,
-): Promise<void> {
-  const request = requestTo(kubeletOf, node, { method: 'PUT', path: ARCHIVES_PATH + volume, signal });
+): Promise<string | undefined> {
+  const isTrial = typeof volume !== 'string';
+  const headers = {
+    [HEADER.archiveBytes]: archiveBytes,
+    ...(isTrial && { [HEADER.volumeBytes]: Math.ceil(volume.bytes), [HEADER.directory]: String(volume.isDirectory) }),
+  };
+  const path = ARCHIVES_PATH + (isTrial ? TRIAL : volume);
+  const request = requestTo(kubeletOf, node, { method: 'PUT', path, headers, signal });
   try {
     const answered = responseTo(request);
     const sent = pipeline(content, request);
     const response = await Promise.race([answered, sent.then(() => answered)]);
     if (response.statusCode !== 204) throw await refusalOf(node, response);
-    // The node may have stopped reading at the archive's end mark.
+    // A node of an earlier release may have stopped reading at the archive's end mark.
     await sent.catch(() => undefined);
+    return notesIn(response.headers.warning)?.slice(0, MAX_ANSWER_LENGTH);
   } finally {
     request.destroy();
   }

@@ -9,6 +9,7 @@ import {
   partTags,
   type BackupName,
   type Manifest,
+  type ResticSnapshot,
   type StoredBackup,
 } from '../../../api/backups/catalog.js';
 import { BackupError, hasBackupCode, type Part } from '../../../api/backups/resources.js';
@@ -53,8 +54,8 @@ export class Repository {
       await this.restic.run(['cat', '--no-lock', 'config'], { timeoutMs: ANSWER_MS });
       return list(SHORT_MS);
     });
-    const snapshots = (JSON.parse(text) ?? []) as readonly { readonly id: string; readonly tags?: string[] }[];
-    return backupsIn(snapshots.map(({ id, tags = [] }) => ({ id, tags })));
+    const snapshots = (JSON.parse(text) ?? []) as readonly Partial<ResticSnapshot>[];
+    return backupsIn(snapshots.map(({ id = '', tags = [], paths = [] }) => ({ id, tags, paths })));
   }
 
   async create(): Promise<void> {

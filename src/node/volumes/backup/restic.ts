@@ -3,6 +3,7 @@ import { BackupError } from '../../../api/backups/resources.js';
 import { checkCredentials, locationOf, type Credentials, type TargetPlace } from '../../../api/backups/target.js';
 import type { CommandResult } from '../../../host/command.js';
 import { NOT_INSTALLED, runPiped, TIMED_OUT, type PipedDeps, type PipedOptions } from '../../../host/piped-command.js';
+import { LEAST_VERSIONS, versionProblem } from '../../../host/program-versions.js';
 
 export interface ResticDeps extends PipedDeps {
   /** For messages: `node h1`, `this machine`. */
@@ -46,7 +47,11 @@ export function accessTo(target: TargetPlace, credentials: Credentials): Access 
     const { caBundle, region = '' } = target;
     const { accessKeyId = '', secretAccessKey = '' } = credentials;
     return {
-      args: [`--repo=${location.url}`, ...(caBundle === undefined ? [] : ['--cacert=ca.pem'])],
+      args: [
+        `--repo=${location.url}`,
+        ...(caBundle === undefined ? [] : ['--cacert=ca.pem']),
+        ...(location.bucketLookup ? [`--option=s3.bucket-lookup=${location.bucketLookup}`] : []),
+      ],
       env: {
         ...env,
         AWS_ACCESS_KEY_ID: accessKeyId,
@@ -70,7 +75,29 @@ export function accessTo(target: TargetPlace, credentials: Credentials): Access 
 /** From restic 0.17 on. Earlier releases tell it only in words. */
 const NO_REPOSITORY = 10;
 const NO_CONFIG = /unable to open config file: [^\n]{0,100}(?:specified key|specified bucket|file) does not exist/i;
+/** From 0.17 on restic takes this for a passing fault, and retries until it is stopped. */
+const NO_BUCKET = /Stat\(<config\/[^\n]{0,150}specified bucket does not exist/i;
 const MAX_MESSAGE_LENGTH = 500;
+
+/** Throws `ERR_RESTIC_MISSING` for a restic that would misread the repository or skein's options. */
+export async function checkRestic({ command, machine }: Pick<ResticDeps, 'command' | 'machine'>): Promise<void> {
+  // That there is none at all, the first real command says.
+  const answer = await command.run('restic', LEAST_VERSIONS.restic.args).catch(() => undefined);
+  const problem = versionProblem('restic', answer?.stdout ?? '');
+  if (problem !== undefined) throw new BackupError(`on ${machine}, ${problem}`, 'ERR_RESTIC_MISSING');
+}
+
+/** With `--json`, newer releases report errors as lines of JSON. */
+function plainLine(line: string): string {
+  if (!line.startsWith('{"message_type":')) return line;
+  try {
+    const { message, error } = JSON.parse(line) as { message?: unknown; error?: { message?: unknown } };
+    return [message, error?.message].find((text) => typeof text === 'string') ?? line;
+  } catch {
+    // The end of a long line was cut off.
+    return line;
+  }
+}
 
 export class Restic {
   private readonly access: Access;
@@ -108,7 +135,11 @@ export class Restic {
       const text = `restic is not installed on ${this.deps.machine}: install the package restic`;
       return new BackupError(text, 'ERR_RESTIC_MISSING');
     }
-    if (code === NO_REPOSITORY || (code === 1 && NO_CONFIG.test(stderr)))
+    if (
+      code === NO_REPOSITORY ||
+      (code === 1 && NO_CONFIG.test(stderr)) ||
+      (code === TIMED_OUT && NO_BUCKET.test(stderr))
+    )
       return new BackupError('there is no repository at the target', 'ERR_NO_REPOSITORY');
     const text = (what: string) => [`restic ${verb} ${what}`, this.reasonIn(stderr)].filter(Boolean).join(': ');
     if (code !== TIMED_OUT) return new BackupError(text('failed'));
@@ -121,7 +152,7 @@ export class Restic {
     const { passphrase, secretAccessKey } = this.credentials;
     const secrets = [passphrase, secretAccessKey].filter((secret): secret is string => Boolean(secret));
     const lines = secrets
-      .reduce((text, secret) => text.replaceAll(secret, '***'), stderr)
+      .reduce((text, secret) => text.replaceAll(secret, '***'), stderr.split('\n').map(plainLine).join('\n'))
       .split('\n')
       .filter((line) => !/^(?:\t|github\.com\/|main\.|runtime\.|golang\.org\/|subprocess ssh: @@)/.test(line))
       .map((line) => line.trim().slice(0, MAX_MESSAGE_LENGTH / 2))

@@ -14,6 +14,7 @@ import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer, type Lister } from '../../../client/informer.js';
+import { copyToSave } from '../archives/final-copy.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
@@ -237,6 +238,22 @@ export class ReplicatedVolumes implements Receiver {
     await snapshots.take(volume, ONLY, name);
     try {
       return await use(await snapshots.pathOf(name, ONLY));
+    } finally {
+      await snapshots.forget(name);
+    }
+  }
+
+  /** See `VolumeArchivesDeps`. It gets a name of its own, because replication prunes copies. */
+  async frozenCopy(volume: string, orOutdated: boolean, use: (path: string) => Promise<void>): Promise<boolean> {
+    await this.informer.synced;
+    const number = copyToSave(this.leaseOf(volume), await this.list(volume), orOutdated);
+    if (!number) return false;
+    const snapshots = await this.snapshots();
+    const name = `${CLONE}archive-${++this.archives}-${volume}`;
+    await snapshots.duplicate(volume, number, name, ONLY);
+    try {
+      await use(await snapshots.pathOf(name, ONLY));
+      return true;
     } finally {
       await snapshots.forget(name);
     }

@@ -104,6 +104,13 @@ export class Snapshots {
     await this.btrfs('subvolume', 'snapshot', '-r', join(this.root, 'volumes', volume), path);
   }
 
+  /** Gives a snapshot a second name and number. */
+  async duplicate(volume: string, number: SnapshotNumber, as: string, asNumber: SnapshotNumber): Promise<void> {
+    checkVolumeName(as);
+    const path = join(this.own, `${as}@${numberText(asNumber)}`);
+    await this.btrfs('subvolume', 'snapshot', '-r', await this.pathOf(volume, number), path);
+  }
+
   /** Whether anything was written to the volume since a snapshot of it was taken here. */
   async hasChanged(volume: string, since: SnapshotNumber): Promise<boolean> {
     const snapshot = join(this.own, `${volume}@${numberText(since)}`);

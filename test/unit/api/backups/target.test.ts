@@ -20,6 +20,16 @@ describe('a backup target', () => {
       assert.deepEqual(locationOf({ url }), { type: 's3', url });
   });
 
+  it('may say where the name of the bucket goes', () => {
+    const credentials = { passphrase: 'p', accessKeyId: 'a', secretAccessKey: 's' };
+    assert.deepEqual(accessTo({ url: 's3:host/bucket?bucket-lookup=dns' }, credentials).args, [
+      '--repo=s3:host/bucket',
+      '--option=s3.bucket-lookup=dns',
+    ]);
+    for (const url of ['s3:host/bucket?bucket-lookup=other', 'sftp:me@host:/a?bucket-lookup=dns'])
+      assert.throws(() => locationOf({ url, hostKey }), /the target must be/);
+  });
+
   it('is refused if ssh or restic could read anything else into it, and the error does not repeat it', () => {
     for (const url of [
       'sftp:-oProxyCommand=x@host:/a',

@@ -12,6 +12,7 @@ const at = (time: string, more: Partial<StoredBackup> = {}): StoredBackup => {
     timeMs,
     manifest: 'm',
     parts: [],
+    files: [],
     complete: true,
     affected: [],
     ...more,

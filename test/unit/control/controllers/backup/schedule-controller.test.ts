@@ -73,7 +73,7 @@ class FakeActions implements BackupActions {
       forget: (ids) =>
         this.act('forget', () => void (this.snapshots = this.snapshots?.filter(({ id }) => !ids.includes(id)))),
       prune: () => this.act('prune', () => undefined),
-      tryRestore: () => this.act('trial', () => 'restored'),
+      tryRestore: () => this.act('trial', () => ({ message: 'restored', problems: [] })),
     };
     return Promise.resolve(target as OpenTarget);
   }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Command } from '../../../../../src/host/command.js';
 import { TIMED_OUT } from '../../../../../src/host/piped-command.js';
 import { Repository } from '../../../../../src/node/volumes/backup/repository.js';
-import { Restic } from '../../../../../src/node/volumes/backup/restic.js';
+import { checkRestic, Restic } from '../../../../../src/node/volumes/backup/restic.js';
 
 describe('a restic repository', () => {
   let scratch: string;
@@ -33,6 +33,26 @@ describe('a restic repository', () => {
       message: 'restic cat took longer than 30 s: retrying: unknown access key',
     });
     assert.deepEqual(await open(taking({ snapshots: 300, cat: 2 })).list(), []);
+  });
+
+  const answering = (code: number, stderr: string, stdout = ''): Command => ({
+    run: () => Promise.resolve({ code, stdout, stderr }),
+  });
+
+  it('understands the errors of restic 0.18', async () => {
+    const retry = 'Stat(<config/>) returned error, retrying after 1.4s: Stat: The specified bucket does not exist\n';
+    await assert.rejects(open(answering(TIMED_OUT, retry)).list(), { code: 'ERR_NO_REPOSITORY' });
+    const json = '{"message_type":"exit_error","code":12,"message":"Fatal: wrong password or no key found"}\n';
+    await assert.rejects(open(answering(12, json)).list(), {
+      message: 'restic snapshots failed: Fatal: wrong password or no key found',
+    });
+  });
+
+  it('is not opened with a restic before 0.14', async () => {
+    const check = (version: string) =>
+      checkRestic({ command: answering(0, '', `restic ${version} compiled with go1.18.1`), machine: 'node a' });
+    await assert.rejects(check('0.12.1'), { code: 'ERR_RESTIC_MISSING', message: /node a, restic 0.12.1 is too old/ });
+    await check('0.14.0');
   });
 
   it('removes the lock of an interrupted command, and reports the interruption even if that fails', async () => {

@@ -1,0 +1,36 @@
+/** Writes the files of a directory as a tar archive, with GNU tar. */
+import { spawn } from 'node:child_process';
+import type { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { STAGING } from './unpack-plan.js';
+
+/** A restore takes ACLs from the extended attributes, which have numeric ids. Their text is for earlier releases, and for tar. */
+const EVERYTHING = ['--format=pax', '--numeric-owner', '--xattrs', '--xattrs-include=*', '--acls', '--sparse'];
+/** Files that were only read give the same bytes again, which a backup then does not store twice. */
+const STABLE = ['--sort=name', '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime'];
+/** Files changed while they were read, which only happens without snapshots. */
+const CHANGED = 1;
+
+/** Ends `output` only if the archive is whole. */
+export async function pack(directory: string, output: Writable): Promise<void> {
+  const scope = ['--one-file-system', `--directory=${directory}`, '--anchored', `--exclude=./${STAGING}`, '.'];
+  const child = spawn('tar', ['--create', '--file=-', ...EVERYTHING, ...STABLE, ...scope], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    // In another locale tar would convert file names, and TAR_OPTIONS could leave files out.
+    env: { PATH: process.env['PATH'], LC_ALL: 'C' },
+  });
+  let said = '';
+  child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
+  const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
+  ended.catch(() => undefined);
+  try {
+    await pipeline(child.stdout, output, { end: false });
+  } catch (error) {
+    child.kill('SIGKILL');
+    await ended;
+    throw error;
+  }
+  const code = await ended;
+  if (code !== 0 && code !== CHANGED) throw new Error(`tar ended with ${code}: ${said.trim()}`);
+  output.end();
+}
