@@ -26,6 +26,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'registryGigabytes',
     'registryRetentionDays',
     'volumeGigabytes',
+    'volumeTrashDays',
     'volumeDevice',
     'kubeletDir',
   ],

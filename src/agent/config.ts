@@ -258,6 +258,12 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       'Size of the btrfs image file for volumes when the data directory is not on btrfs, in GiB; 0: half of the free space when the first volume is created',
     ),
+  volumeTrashDays: integer
+    .min(0, 'must be 0 or more')
+    .default(7)
+    .describe(
+      "How long the data of deleted volumes and snapshots stays in this node's trash, in days; 0: it is erased at once. Data that skein set aside is kept regardless",
+    ),
   volumeDevice: z
     .string()
     .regex(/^\/dev\/[^\s:,]+$/, 'must be a device, such as /dev/sdb')

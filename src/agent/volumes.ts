@@ -7,6 +7,7 @@ import type { Service } from '../base/lifecycle.js';
 import { LINKED_VOLUMES_PATH } from '../api/federation/node-paths.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../api/storage/snapshots.js';
+import { TRASH_PATH } from '../api/storage/trash.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
@@ -23,15 +24,16 @@ import { localProvisioner } from '../node/volumes/local/provisioner.js';
 import type { NfsClient } from '../node/volumes/nfs/connections.js';
 import { objectSource } from '../node/volumes/object-source.js';
 import { MachinePool } from '../node/volumes/pool/machine-pool.js';
+import { PoolRecovery } from '../node/volumes/pool/recovery.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
 import { transferHandler, type NodeRequest } from '../node/volumes/replicated/transfer.js';
 import { recordUse, volumesInUse } from '../node/volumes/replicated/volume-users.js';
 import { mountWriters } from '../node/volumes/replicated/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
-import { originOf } from '../node/volumes/trash/origin.js';
+import { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import { PoolTrashDisk } from '../node/volumes/trash/pool-trash-disk.js';
-import { Trash } from '../node/volumes/trash/trash.js';
+import { DAY_MS } from '../node/volumes/trash/trash.js';
 import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
 import { lazyHandler } from './lazy-handler.js';
@@ -64,6 +66,7 @@ export interface NodeVolumesSettings {
   readonly dataDir: string;
   readonly volumeGigabytes: number;
   readonly volumeDevice?: string | undefined;
+  readonly volumeTrashDays: number;
   readonly kubeletDir: string;
 }
 
@@ -71,7 +74,7 @@ const REQUEST_TIMEOUT_MS = 120_000;
 
 export function createNodeVolumes(
   deps: NodeVolumesDeps,
-  { nodeName, dataDir, volumeGigabytes, volumeDevice, kubeletDir }: NodeVolumesSettings,
+  { nodeName, dataDir, volumeGigabytes, volumeDevice, volumeTrashDays, kubeletDir }: NodeVolumesSettings,
 ): NodeVolumes {
   const command = launchedCommand;
   const pool = new MachinePool(
@@ -86,11 +89,15 @@ export function createNodeVolumes(
   const volumes = new Informer<PersistentVolume>(deps, PERSISTENTVOLUMES);
   const contents = new Informer<VolumeSnapshotContent>(deps, VOLUMESNAPSHOTCONTENTS);
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
-  const trash = new Trash({
-    ...deps,
-    disk: new PoolTrashDisk(command, pool),
-    originOf: (volume) => originOf(volumes.get('', volume)),
-  });
+  const keeper = new TrashKeeper(
+    { ...deps, events, volumes, disk: new PoolTrashDisk(command, pool) },
+    nodeName,
+    volumeTrashDays * DAY_MS,
+  );
+  const { trash } = keeper;
+  const trashHandler = lazyHandler(TRASH_PATH, async () =>
+    (await import('../node/volumes/trash/server.js')).trashServer({ ...deps, node: nodeName, keeper }),
+  );
   const known = { ...deps, command, pool, trash, claims, volumes, contents, events };
   const paths = new CsiPaths(kubeletDir);
   const sharedWriters = async (name: string) => {
@@ -136,9 +143,9 @@ export function createNodeVolumes(
     {
       ...known,
       has,
-      forget: async (volume) => {
+      forget: async (volume, disposal) => {
         await nfs.unexport(volume);
-        await replicated.forget(volume);
+        await replicated.forget(volume, disposal);
       },
       needCopies: async () => void (await pool.btrfs()),
       fill: (volume, bytes, source) => replicated.fill(volume, bytes, source),
@@ -167,6 +174,11 @@ export function createNodeVolumes(
     { ...known, has, isFenced: (volume) => replicated.isFenced(volume), otherUse: (volume) => csi.use(volume) },
     nodeName,
   );
+  const users = {
+    unexport: nfs.unexport,
+    kill: (volume: string, mounts: string) => replicated.killUsers(volume, mounts),
+  };
+  const recovery = new PoolRecovery({ ...known, users, onChange: () => usage.lookSoon() }, nodeName);
   const stateOf = async (volume: string) => {
     if (!(await has(volume))) return 'absent';
     if (!(await volumesInUse(dataDir)).has(volume)) return 'idle';
@@ -196,6 +208,8 @@ export function createNodeVolumes(
       contents,
       usage,
       trialCleaner(known),
+      keeper,
+      recovery,
       nfs,
       ...replicated.services,
       drivers,
@@ -204,7 +218,10 @@ export function createNodeVolumes(
     ],
     use: (namespace, claim) => usage.of(namespace, claim),
     handler: (request, response) =>
-      transfers(request, response) || archives(request, response) || nfs.handler(request, response),
+      transfers(request, response) ||
+      archives(request, response) ||
+      nfs.handler(request, response) ||
+      trashHandler(request, response),
   };
 }
 

@@ -89,7 +89,11 @@ const COMMANDS: readonly Entry[] = [
     summary: 'Restore a backup into a data directory',
     load: () => import('./commands/restore.js'),
   },
-  { name: 'volume', summary: 'Back up and restore the data of volumes', load: () => import('./commands/volume.js') },
+  {
+    name: 'volume',
+    summary: 'Back up and restore the data of volumes, and manage their trash',
+    load: () => import('./commands/volume.js'),
+  },
   {
     name: 'store',
     summary: 'Verify, dump or encrypt the store of a stopped agent',

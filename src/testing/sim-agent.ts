@@ -140,7 +140,7 @@ function createAgent(
       pool,
       claims,
       volumes,
-      forget: (volume) => pool.remove(volume),
+      forget: async (volume, disposal) => void (await trash.put(volume, disposal)),
       needCopies: () => Promise.reject(new Error('nothing is copied in a simulation')),
       fill: () => Promise.reject(new Error('nothing is copied in a simulation')),
     },

@@ -1,4 +1,6 @@
 /** What the trash of a node records about the volume data in it. Nodes store these records, and the API and the CLI show them. */
+import type { PersistentVolumeClaim } from '../types/core-v1.js';
+import { SKEIN_DRIVER } from './claims.js';
 
 /**
  * `deleted`: a user deleted the data and a majority recorded that, so it is erased after the retention time.
@@ -31,6 +33,28 @@ export interface TrashRecord {
   readonly trashedAt: string;
   /** How long agents have run since then, by their monotonic clocks. */
   readonly agedMs: number;
+}
+
+/** An entry as a node lists it. */
+export interface ListedTrash extends TrashRecord {
+  /** Absent if it could not be measured in time. */
+  readonly usedBytes?: number;
+  /** Absent for data that was set aside. */
+  readonly expiresInMs?: number;
+}
+
+/** On the node server. */
+export const TRASH_PATH = '/skein/v1/volume-trash';
+
+/**
+ * The `dataSourceRef` of a claim that stays Pending until an administrator has moved that entry into its volume. Anybody
+ * can write the reference, so it grants nothing.
+ */
+export const trashSource = (id: string) => ({ apiGroup: SKEIN_DRIVER, kind: 'TrashEntry', name: id });
+
+export function trashIdOf({ spec }: PersistentVolumeClaim): string | undefined {
+  const { apiGroup, kind, name } = spec?.dataSourceRef ?? {};
+  return apiGroup === SKEIN_DRIVER && kind === 'TrashEntry' ? name : undefined;
 }
 
 export const isTrashId = (id: string): boolean => /^[a-z0-9][a-z0-9.-]{0,199}$/.test(id);

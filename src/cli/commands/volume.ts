@@ -18,6 +18,7 @@ import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { moved, movesOf, standIn } from '../moved-volumes.js';
 import { printable } from '../printers/printable.js';
+import { configureTrash } from '../volume-trash.js';
 
 type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
 
@@ -45,6 +46,7 @@ export function configure(command: Command, context: CliContext): void {
       const moves = movesOf(move);
       await loadVolumes((await connect(flags, context)).client, directory, moves, context);
     });
+  configureTrash(command.command('trash'), context);
 }
 
 /** A claim that cannot be saved does not keep the others from being saved. */

@@ -70,10 +70,12 @@ export class VolumeUsage implements Service {
   }
 
   start(): Promise<void> {
-    this.cancel = this.deps.clock.interval(INTERVAL_MS, () => {
-      this.running = this.running.then(() => this.look());
-    });
+    this.cancel = this.deps.clock.interval(INTERVAL_MS, () => this.lookSoon());
     return Promise.resolve();
+  }
+
+  lookSoon(): void {
+    this.running = this.running.then(() => this.look());
   }
 
   async stop(): Promise<void> {

@@ -52,6 +52,9 @@ async function portFlags(): Promise<string[]> {
       metadata: { name, annotations: { [ANNOTATION.selectedNode]: 'one' } },
       spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Mi' } }, ...more },
     });
+    return rowsOf(name);
+  }
+  async function rowsOf(name: string): Promise<string> {
     const { value: volume } = await eventually(`${name} is bound`, 30_000, async () => {
       const { spec, status } = JSON.parse(await ok('get', 'pvc', name, '-o', 'json')) as PersistentVolumeClaim;
       return status?.phase === 'Bound' ? spec?.volumeName : undefined;
@@ -149,5 +152,43 @@ async function portFlags(): Promise<string[]> {
       async () => (await readdir(join(dir, 'data/volumes/btrfs/snapshots'))).length === 0,
     );
     assert.equal(await readFile(restored, 'utf8'), 'before');
+    const [entry = ''] = await entriesOf('default/then', 'SnapshotDeleted');
+    await ok('volume', 'trash', 'restore', entry);
+    assert.equal(await readFile(await rowsOf('then'), 'utf8'), 'before');
+  });
+
+  const entriesOf = async (name: string, reason: string) => {
+    const { value } = await eventually(`${name} is in the trash`, 30_000, async () => {
+      const lines = (await ok('volume', 'trash', 'list')).split('\n').map((line) => line.split(/ {3,}/));
+      const found = lines.filter(([, claimName]) => claimName === name);
+      return found.length > 0 ? found : undefined;
+    });
+    for (const [, , why, , , expires] of value) assert.deepEqual([why, expires], [reason, 'in 6d23h']);
+    return value.map(([entry = '']) => entry);
+  };
+
+  it('go to the trash with their claim, from where they come back as a claim or are erased', async () => {
+    const before = await claim('mistake');
+    await writeFile(before, 'the only copy');
+    await ok('delete', 'pvc', 'mistake');
+    const [entry = ''] = await entriesOf('default/mistake', 'ClaimDeleted');
+    assert.equal(existsSync(before), false);
+    const restore = ['volume', 'trash', 'restore', entry];
+    assert.match(await refused(...restore, '--claim', 'db.v1'), /the claim default\/db.v1 exists/);
+    assert.match(await refused(...restore, '--storage-class', 'absent'), /"absent" not found/);
+    assert.match(await refused('volume', 'trash', 'restore', 'one/absent'), /has no entry absent/);
+    assert.equal((await run('volume', 'trash', 'restore', 'one/../../x')).code, 2);
+    await ok(...restore);
+    assert.equal(await readFile(await rowsOf('mistake'), 'utf8'), 'the only copy');
+
+    await ok('delete', 'pvc', 'mistake');
+    const [again = ''] = await entriesOf('default/mistake', 'ClaimDeleted');
+    assert.match(await refused('volume', 'trash', 'purge', again), /Confirm with --yes/);
+    assert.equal(await ok('volume', 'trash', 'purge', '--deleted', '--yes'), `${again} erased\n`);
+    const names = await readdir(join(dir, 'data/volumes/btrfs/volumes'));
+    assert.deepEqual(
+      names.filter((name) => name.startsWith('.')),
+      [],
+    );
   });
 });

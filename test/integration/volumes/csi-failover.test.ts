@@ -84,7 +84,7 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     const servers = { kubelet: () => assert.fail('nothing goes from node to node') };
     const { claims, services } = createNodeVolumes(
       { ...agent, nodes: agent.informers.of(NODES), servers, registeredPeers: () => undefined },
-      { nodeName, dataDir, kubeletDir, volumeGigabytes: 0 },
+      { nodeName, dataDir, kubeletDir, volumeGigabytes: 0, volumeTrashDays: 7 },
     );
     cleanUps.push(
       () => driver.stop(),

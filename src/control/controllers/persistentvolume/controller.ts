@@ -5,6 +5,7 @@
  * holder of the role, or an upstream tool, finds a state it knows at every step. Each write carries the version it is based on: two
  * claims that want one volume, or a cache that is behind, end in a conflict and another look.
  */
+import { forgetOldest } from '../../../base/oldest-first.js';
 import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { newestDefault } from '../../../api/default-object.js';
@@ -19,6 +20,7 @@ import {
   nodesOfVolume,
   isFullyBound,
 } from '../../../api/storage/claims.js';
+import { VOLUME_RETAINED } from '../../../api/storage/reclaim.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -27,6 +29,7 @@ import { BY_NAMESPACE } from '../informer-set.js';
 import { bindClaim, bindVolume, setPhase, unbind } from './binding.js';
 import { planClaim, type ClaimStep, type ClaimView, type ClaimEvent } from './claim-plan.js';
 import { STORAGE_CLASSES } from './classes.js';
+import { setClaimDeleted, volumesOfClaim, waitForMajority } from './reclaim.js';
 import { planVolume } from './volume-plan.js';
 import { isReady } from '../../../api/readiness.js';
 
@@ -39,6 +42,7 @@ const DEFAULT_CLASS = [
 ];
 /** What still holds is said again after so long: Events expire. */
 const REPEAT_MS = 5 * 60_000;
+const MAX_DELETED_CLAIMS = 4_096;
 
 export function persistentVolumeController(deps: SharedDeps): Controller {
   const { client, clock, random } = deps;
@@ -58,6 +62,11 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   const { queue } = controller;
   /** What was last said of a claim, by key; as many as there are claims that wait. */
   const said = new Map<string, { readonly message: string; readonly atMs: number }>();
+  /**
+   * By uid, the volume that each recently deleted claim named. This covers a claim that went before its volume recorded
+   * the deletion: somebody removed its finalizer, or the volume was still being provisioned.
+   */
+  const deletedClaims = new Map<string, string>();
   const addClaim = (key: string) => queue.add(`${CLAIM}${key}`);
   const addVolume = (name: string) => queue.add(`${VOLUME}${name}`);
   const addUnbound = () => {
@@ -66,13 +75,16 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
 
   queue.add(CLASSES_KEY);
   claims.addHandler({
-    onUpsert: (claim) => {
+    onUpsert: (claim, previous) => {
       addClaim(keyOf(claim));
+      if (previous && previous.metadata.uid !== claim.metadata.uid) onClaimGone(previous);
+      else if (previous?.spec?.volumeName) addVolume(previous.spec.volumeName);
+      if (!claim.metadata.deletionTimestamp) deletedClaims.delete(claim.metadata.uid ?? '');
       if (claim.spec?.volumeName) addVolume(claim.spec.volumeName);
     },
     onDelete: (claim) => {
       said.delete(keyOf(claim));
-      if (claim.spec?.volumeName) addVolume(claim.spec.volumeName);
+      onClaimGone(claim);
     },
   });
   volumes.addHandler({
@@ -106,6 +118,13 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
       for (const { metadata } of volumes.list()) addVolume(metadata.name ?? '');
     },
   });
+
+  function onClaimGone(claim: PersistentVolumeClaim): void {
+    const { uid, deletionTimestamp } = claim.metadata;
+    if (uid && deletionTimestamp) deletedClaims.set(uid, claim.spec?.volumeName ?? '');
+    forgetOldest(deletedClaims, MAX_DELETED_CLAIMS);
+    for (const { metadata } of volumesOfClaim(volumes, claim)) addVolume(metadata.name ?? '');
+  }
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
     if (key === CLASSES_KEY) return ensureClasses();
@@ -199,12 +218,14 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
     };
   }
 
-  async function reconcileVolume(name: string): Promise<void> {
+  async function reconcileVolume(name: string): Promise<ReconcileResult | void> {
     const volume = volumes.get('', name);
     if (!volume) return;
     const { claimRef } = volume.spec ?? {};
     const claim = claimRef && claims.get(claimRef.namespace ?? '', claimRef.name ?? '');
-    const step = planVolume(volume, claim, hasLostAllNodes(volume));
+    const named = deletedClaims.get(claimRef?.uid ?? '');
+    const sawDeletion = named === '' || named === name;
+    const step = planVolume(volume, claim, { isOrphaned: hasLostAllNodes(volume), sawDeletion });
     switch (step.type) {
       case 'none':
         return;
@@ -215,10 +236,20 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
         return unbind(client, volume);
       case 'forget':
         return forget(volume);
+      case 'mark':
+      case 'unmark':
+        return setClaimDeleted(client, volume, step.type === 'mark');
+      case 'release':
+        if (claimRef && (await isThere(claimRef))) return;
+        if (!(await deps.majority.confirm())) return waitForMajority(deps, events, volume);
+        // The write carries the version that the majority has, so it fails if the volume has changed since.
+        await client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...volume, status: { phase: 'Released' } });
+        return;
       case 'phase': {
         const { phase, reason, message } = step;
         // A claim that this cache does not have yet must not cost anybody a volume.
-        if (phase === 'Released' && claimRef && (await isThere(claimRef))) return;
+        const isLeft = phase === 'Released' || reason === VOLUME_RETAINED;
+        if (isLeft && claimRef && (await isThere(claimRef))) return;
         if (reason && message)
           events.event({ apiVersion: 'v1', kind: 'PersistentVolume', ...volume }, 'Warning', reason, message);
         const status = { phase, ...(reason ? { reason } : {}), ...(message ? { message } : {}) };

@@ -2,12 +2,14 @@
  * Keeps claims that pods or unfinished snapshots use, and volumes that claims are bound to, until they are not used any more (the controllers
  * of the admission plugin StorageObjectInUseProtection). Objects from before the protection get its finalizer here.
  *
- * A claim is released only after a consistent list of its namespace's pods: a cache may not know the newest one yet.
+ * A claim is released only after a consistent list of its namespace's pods: a cache may not know the newest one yet. Before that,
+ * its volume gets the evidence of the deletion. A volume whose data goes with it is released only when a majority has its deletion.
  */
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../../api/resource.js';
-import { claimNameOf, claimNamesOf, foreignClaimText } from '../../../api/storage/claims.js';
+import { claimNameOf, claimNamesOf, DATA_FINALIZER, foreignClaimText } from '../../../api/storage/claims.js';
+import { DELETION_RECORDED, isClaimDeleted, isReclaimedByDeletion } from '../../../api/storage/reclaim.js';
 import {
   SOURCE_FINALIZER,
   VOLUMESNAPSHOTCONTENTS,
@@ -15,8 +17,9 @@ import {
   type VolumeSnapshot,
 } from '../../../api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
-import { Controller } from '../../../client/controller.js';
+import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
+import { setClaimDeleted, volumesOfClaim, waitForMajority } from '../persistentvolume/reclaim.js';
 
 export { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES };
 
@@ -61,10 +64,11 @@ function usesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
 export function claimProtectionController(deps: SharedDeps): Controller {
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const pods = deps.informers.of<Pod>(PODS);
-  const controller = new Controller(deps, { name: 'pvcprotection', waitFor: [claims, pods], reconcile });
+  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const controller = new Controller(deps, { name: 'pvcprotection', waitFor: [claims, pods, volumes], reconcile });
   claims.addHandler({
     onUpsert: (claim) => {
-      if (isDue(claim, CLAIM_FINALIZER)) controller.queue.add(keyOf(claim));
+      if (isLeaving(claim) || isDue(claim, CLAIM_FINALIZER)) controller.queue.add(keyOf(claim));
     },
   });
   const wakeClaims = (pod: Pod) => {
@@ -89,7 +93,11 @@ export function claimProtectionController(deps: SharedDeps): Controller {
   async function reconcile(key: string): Promise<void> {
     const { namespace, name } = splitKey(key);
     const claim = claims.get(namespace, name);
-    if (!claim || !isDue(claim, CLAIM_FINALIZER)) return;
+    if (!claim) return;
+    for (const volume of isLeaving(claim) ? volumesOfClaim(volumes, claim) : []) {
+      if (!isClaimDeleted(volume)) await setClaimDeleted(deps.client, volume, true);
+    }
+    if (!isDue(claim, CLAIM_FINALIZER)) return;
     if (isLeaving(claim) && (await isUsed(claim))) return;
     await setProtected(deps, PERSISTENTVOLUMECLAIMS, claim, CLAIM_FINALIZER, !isLeaving(claim));
   }
@@ -145,6 +153,7 @@ export function snapshotSourceProtectionController(deps: SharedDeps): Controller
 
 export function volumeProtectionController(deps: SharedDeps): Controller {
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const events = deps.events('pv-protection-controller');
   const controller = new Controller(deps, { name: 'pvprotection', waitFor: [volumes], reconcile });
   volumes.addHandler({
     onUpsert: (volume) => {
@@ -152,11 +161,17 @@ export function volumeProtectionController(deps: SharedDeps): Controller {
     },
   });
 
-  async function reconcile(name: string): Promise<void> {
+  async function reconcile(name: string): Promise<ReconcileResult | void> {
     const volume = volumes.get('', name);
     if (!volume || !isDue(volume, VOLUME_FINALIZER)) return;
     if (isLeaving(volume) && volume.status?.phase === 'Bound') return;
-    await setProtected(deps, PERSISTENTVOLUMES, volume, VOLUME_FINALIZER, !isLeaving(volume));
+    const { metadata } = volume;
+    if (!isLeaving(volume) || !isReclaimedByDeletion(volume) || !isProtected(volume, DATA_FINALIZER))
+      return setProtected(deps, PERSISTENTVOLUMES, volume, VOLUME_FINALIZER, !isLeaving(volume));
+    if (!(await deps.majority.confirm())) return waitForMajority(deps, events, volume);
+    const annotations = { ...metadata.annotations, [DELETION_RECORDED]: metadata.uid ?? '' };
+    const recorded = { ...volume, metadata: { ...metadata, annotations } };
+    await setProtected(deps, PERSISTENTVOLUMES, recorded, VOLUME_FINALIZER, false);
   }
   return controller;
 }

@@ -13,6 +13,7 @@ import {
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
+import { DELETION_RECORDED, isDeletionRecorded, WAITING_FOR_MAJORITY } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -85,8 +86,23 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
       content: (wanted) => contents.get('', wanted),
       classes: () => classes.list(),
     });
+    // A driver erases the data of a content that is deleted.
+    if (step.type === 'delete-content' && !(await deps.majority.confirm())) {
+      const text = 'The snapshot is deleted once a majority of the registered peers has recorded the deletion';
+      if (!deps.majority.held()) events.event(snapshot, 'Warning', WAITING_FOR_MAJORITY, text);
+      return { requeueAfterMs: WAIT_MS };
+    }
     await execute(snapshot, step);
     if (step.type === 'fail' || step.type === 'in-use') return { requeueAfterMs: WAIT_MS };
+  }
+
+  async function deleteContent(content: VolumeSnapshotContent): Promise<void> {
+    const { name = '', uid = '' } = content.metadata;
+    if (!isDeletionRecorded(content)) {
+      const patch = { metadata: { annotations: { [DELETION_RECORDED]: uid } } };
+      await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', name, 'merge', patch));
+    }
+    await unlessGone(client.delete(VOLUMESNAPSHOTCONTENTS, '', name, { preconditions: { uid } }));
   }
 
   async function execute(snapshot: VolumeSnapshot, step: SnapshotStep): Promise<void> {
@@ -115,8 +131,7 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
         return;
       }
       case 'delete-content':
-        await unlessGone(client.delete(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name ?? ''));
-        return;
+        return deleteContent(step.content);
       case 'classify':
         await client.update<VolumeSnapshot>(VOLUMESNAPSHOTS, {
           ...snapshot,

@@ -7,8 +7,8 @@
  * |---|---|
  * | an unbound claim of a class of {@link SKEIN_DRIVER}, with this node selected | volume and PersistentVolume are made |
  * | a bound claim that asks for more than its volume here has | the volume grows |
- * | a PersistentVolume of this machine, released, policy `Delete` | data and object are deleted |
- * | … deleted by hand | data goes if the policy is `Delete`, stays if it is `Retain` |
+ * | a PersistentVolume of this machine, released after the deletion of its claim, policy `Delete` | the object is deleted |
+ * | … that is being deleted | data goes to the trash if the policy is `Delete`, stays if it is `Retain` |
  *
  * Whoever was killed between making the data and its object, and was not asked again, leaves an empty volume: those are swept up.
  */
@@ -39,6 +39,8 @@ import {
   SKEIN_DRIVER,
   willBeSharedOverNfs,
 } from '../../../api/storage/claims.js';
+import { isClaimDeleted, isDeletionRecorded, isReclaimedByDeletion } from '../../../api/storage/reclaim.js';
+import { trashIdOf } from '../../../api/storage/trash.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -47,6 +49,8 @@ import { createEventRecorder, type EventType } from '../../../client/event-recor
 import type { Informer } from '../../../client/informer.js';
 import type { VolumeSource } from '../replicated/replicated-volumes.js';
 import { findSource } from '../snapshots/source.js';
+import { originOf } from '../trash/origin.js';
+import type { Disposal } from '../trash/trash.js';
 import { PoolError, type VolumePool } from '../pool/volume-pool.js';
 
 export interface ProvisionerDeps {
@@ -60,8 +64,8 @@ export interface ProvisionerDeps {
   readonly volumes: Informer<PersistentVolume>;
   /** False of what this machine kept from before another took the volume. Absent where volumes never move. */
   readonly has?: (volume: string) => Promise<boolean>;
-  /** Removes everything of a volume from this machine. */
-  readonly forget: (volume: string) => Promise<void>;
+  /** Moves the data that this machine has of a volume to the trash, and removes the rest. */
+  readonly forget: (volume: string, disposal: Disposal) => Promise<void>;
   /** Makes sure that volumes can be copied from here; throws {@link PoolError} when not. */
   readonly needCopies: () => Promise<void>;
   /** Makes a volume that begins with what another has; throws {@link PoolError} where that cannot be. */
@@ -93,6 +97,9 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   const isHere = (volume: PersistentVolume) =>
     volume.spec?.csi?.driver === SKEIN_DRIVER && nodesOfVolume(volume).includes(nodeName);
 
+  /** By handle: deleted volumes of which this machine may still have something, until that is in the trash. */
+  const former = new Map<string, Disposal>();
+
   claims.addHandler({
     onUpsert: (claim) => {
       const selected = !isFullyBound(claim) && annotationOf(claim, ANNOTATION.selectedNode) === nodeName;
@@ -104,12 +111,14 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       const due = volume.metadata.deletionTimestamp !== undefined || volume.status?.phase === 'Released';
       if (due && isHere(volume)) controller.queue.add(`${VOLUME}${volume.metadata.name}`);
     },
-    // A machine whose copy was made anew elsewhere is not asked to delete its own.
+    // Nobody waits for a machine whose copy was made anew elsewhere, nor for this one if a user removes the finalizer.
     onDelete: (volume) => {
-      const { csi, persistentVolumeReclaimPolicy } = volume.spec ?? {};
-      const isDeleted = persistentVolumeReclaimPolicy === 'Delete' && volume.status?.phase === 'Released';
-      if (isDeleted && csi?.driver === SKEIN_DRIVER && annotationOf(volume, COPIES) !== undefined)
-        controller.queue.add(`${FORMER}${csi.volumeHandle}`);
+      const { csi } = volume.spec ?? {};
+      const isGivenUp = volume.status?.phase === 'Released' || isDeletionRecorded(volume);
+      if (!isGivenUp || !isReclaimedByDeletion(volume) || csi?.driver !== SKEIN_DRIVER) return;
+      if (annotationOf(volume, COPIES) === undefined && !isHere(volume)) return;
+      former.set(csi.volumeHandle, disposalOf(volume));
+      controller.queue.add(`${FORMER}${csi.volumeHandle}`);
     },
   });
 
@@ -117,7 +126,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
     if (key === SWEEP) return sweep();
-    if (key.startsWith(FORMER)) return deps.forget(key.slice(FORMER.length));
+    if (key.startsWith(FORMER)) return forgetFormer(key.slice(FORMER.length));
     if (key.startsWith(VOLUME)) return reclaim(volumes.get('', key.slice(VOLUME.length)));
     const { namespace, name } = splitKey(key.slice(CLAIM.length));
     const claim = claims.get(namespace, name);
@@ -125,6 +134,19 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     if (!isFullyBound(claim)) return provision(claim);
     const volume = boundVolumeOf(claim, (bound) => volumes.get('', bound));
     if (volume && isHere(volume) && grows(claim)) return expand(claim, volume);
+  }
+
+  async function forgetFormer(handle: string): Promise<void> {
+    const disposal = former.get(handle);
+    if (disposal && !isInUse(handle)) await deps.forget(handle, disposal);
+    former.delete(handle);
+  }
+
+  /** Whether a PersistentVolume that stays refers to the data. Administrators write such objects to use data again. */
+  function isInUse(handle: string): boolean {
+    return volumes
+      .list()
+      .some((one) => one.spec?.csi?.volumeHandle === handle && isHere(one) && !one.metadata.deletionTimestamp);
   }
 
   async function sweep(): Promise<ReconcileResult> {
@@ -158,7 +180,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     const storageClass = await classOf(claim);
     if (storageClass?.provisioner !== SKEIN_DRIVER) return;
     // Its data is sent here, and gets this name when all of it has arrived.
-    const isRestored = isRestoredClaim(claim);
+    const isRestored = isRestoredClaim(claim) || trashIdOf(claim) !== undefined;
     if (isRestored && !(await pool.find(name))) return { requeueAfterMs: RESTORE_LOOK_MS };
     say(claim, 'Normal', 'Provisioning', `External provisioner is provisioning volume for claim "${keyOf(claim)}"`);
     try {
@@ -243,12 +265,12 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
 
   async function reclaim(volume: PersistentVolume | undefined): Promise<void> {
     if (!volume || !isHere(volume)) return;
-    const { name = '', uid = '', deletionTimestamp, finalizers = [] } = volume.metadata;
-    const deletes = volume.spec?.persistentVolumeReclaimPolicy === 'Delete';
+    const { name = '', uid = '', resourceVersion = '', deletionTimestamp, finalizers = [] } = volume.metadata;
+    const deletes = isReclaimedByDeletion(volume);
     if (deletionTimestamp === undefined) {
-      if (!deletes || volume.status?.phase !== 'Released') return;
+      if (!deletes || volume.status?.phase !== 'Released' || !isClaimDeleted(volume)) return;
       try {
-        await client.delete(PERSISTENTVOLUMES, '', name, { preconditions: { uid } });
+        await client.delete(PERSISTENTVOLUMES, '', name, { preconditions: { uid, resourceVersion } });
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
@@ -256,9 +278,10 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     }
     // Others hold it first: it is bound, or its data is in use.
     if (!finalizers.includes(DATA_FINALIZER) || finalizers.length > 1) return;
-    if (deletes) {
-      await deps.forget(volume.spec?.csi?.volumeHandle ?? '');
-      log.info('deleted a volume', { volume: name });
+    const handle = volume.spec?.csi?.volumeHandle ?? '';
+    if (deletes && !isInUse(handle)) {
+      await deps.forget(handle, disposalOf(volume));
+      log.info('reclaimed a volume', { volume: name });
     }
     const others = nodesOfVolume(volume).filter((home) => home !== nodeName);
     try {
@@ -279,7 +302,16 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   return controller;
 }
 
-const nameFor = ({ metadata }: PersistentVolumeClaim) => `pvc-${metadata.uid}`;
+/** Only a deletion that a majority recorded starts the clock of the trash. */
+function disposalOf(volume: PersistentVolume): Disposal {
+  const claim = originOf(volume);
+  if (isDeletionRecorded(volume))
+    return { cause: 'deleted', reason: isClaimDeleted(volume) ? 'ClaimDeleted' : 'VolumeDeleted', claim };
+  const note = 'The PersistentVolume was deleted, but no majority of the peers confirmed that.';
+  return { cause: 'set-aside', reason: 'UnconfirmedDeletion', note, claim };
+}
+
+export const nameFor = ({ metadata }: PersistentVolumeClaim) => `pvc-${metadata.uid}`;
 
 const grows = (claim: PersistentVolumeClaim) =>
   isFullyBound(claim) && claim.status?.phase === 'Bound' && grantedOf(claim).compare(requestOf(claim)) < 0;

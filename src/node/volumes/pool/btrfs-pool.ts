@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { eraseSubvolume, GOING } from '../trash/erase.js';
 import { enableQuotas, needsRescan } from './btrfs-quotas.js';
 import {
   checkVolumeName,
@@ -24,7 +25,6 @@ import {
 const MIN_QUOTA_BYTES = 2 ** 20;
 const TIMEOUT_MS = 60_000;
 const MAKING = '.making-';
-const GOING = '.going-';
 
 export class BtrfsPool implements VolumePool {
   readonly unlimited = undefined;
@@ -49,7 +49,7 @@ export class BtrfsPool implements VolumePool {
     if (await this.find(name)) return;
     await this.checkRoom(bytes, MIN_FREE_BYTES);
     const path = join(this.root, `${MAKING}${name}`);
-    if (await exists(path)) await this.delete(path);
+    await eraseSubvolume(this.command, path);
     await this.btrfs('subvolume', 'create', path);
     await chmod(path, 0o777);
     await this.limit(path, bytes);
@@ -60,7 +60,7 @@ export class BtrfsPool implements VolumePool {
   async restore(name: string, bytes: number, snapshot: string): Promise<void> {
     checkVolumeName(name);
     const path = join(this.root, `${MAKING}${name}`);
-    if (await exists(path)) await this.delete(path);
+    await eraseSubvolume(this.command, path);
     await this.btrfs('subvolume', 'snapshot', snapshot, path);
     await this.limit(path, bytes);
     await renameForGood(path, join(this.root, name));
@@ -90,9 +90,9 @@ export class BtrfsPool implements VolumePool {
     const path = await this.find(name);
     if (!path) return;
     const going = join(this.root, `${GOING}${name}`);
-    if (await exists(going)) await this.delete(going);
+    await eraseSubvolume(this.command, going);
     await renameForGood(path, going);
-    await this.delete(going);
+    await eraseSubvolume(this.command, going);
   }
 
   async listEmpty(): Promise<string[]> {
@@ -128,15 +128,12 @@ export class BtrfsPool implements VolumePool {
 
   private async sweep(): Promise<void> {
     for (const name of await readdir(this.root)) {
-      if (name.startsWith(MAKING) || name.startsWith(GOING)) await this.delete(join(this.root, name));
+      if (!name.startsWith(MAKING) && !name.startsWith(GOING)) continue;
+      // Remains must not keep the volumes from opening, also when the pool is read-only.
+      await eraseSubvolume(this.command, join(this.root, name)).catch((error: unknown) => {
+        this.log.warn('failed to erase the remains of a volume', { name, error: errorText(error) });
+      });
     }
-  }
-
-  /** With its quota group, which would stay for ever. */
-  private async delete(path: string): Promise<void> {
-    const id = (await this.btrfs('inspect-internal', 'rootid', path)).trim();
-    await this.btrfs('subvolume', 'delete', path);
-    await this.command.run('btrfs', ['qgroup', 'destroy', `0/${id}`, this.root], { timeoutMs: TIMEOUT_MS });
   }
 
   private async need(name: string): Promise<string> {

@@ -1,8 +1,9 @@
 /** Volumes as plain directories, where there is no btrfs: nothing keeps a pod from filling the disk, but what it uses is reported. */
-import { chmod, mkdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { chmod, mkdir, rename, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
+import { eraseDirectory, GOING } from '../trash/erase.js';
 import {
   checkVolumeName,
   emptyDirectories,
@@ -46,9 +47,9 @@ export class DirectoryPool implements VolumePool {
 
   async remove(name: string): Promise<void> {
     const path = await this.find(name);
-    const going = join(this.root, `.going-${name}`);
+    const going = join(this.root, `${GOING}${name}`);
     if (path) await rename(path, going);
-    await rm(going, { recursive: true, force: true });
+    await eraseDirectory(going);
   }
 
   async listEmpty(): Promise<string[]> {

@@ -12,17 +12,20 @@
  * that were made as directories stay so when btrfs becomes available.
  */
 import { constants } from 'node:fs';
-import { access, mkdir, readFile, stat, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { access, mkdir, readdir, readFile, stat, statfs } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
-import type { Logger } from '../../../base/log.js';
+import { errorText, type Logger } from '../../../base/log.js';
 import { isMountPoint } from '../mounts.js';
+import { poolWriters } from '../replicated/writers.js';
+import { eraseDirectory, eraseSubvolume, GOING } from '../trash/erase.js';
 import type { Area, Room, Space } from '../trash/trash-disk.js';
 import { BtrfsPool } from './btrfs-pool.js';
 import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
 import { mountDevice, mountFile } from './pool-disk.js';
-import { PoolError, type VolumePool, type VolumeUse } from './volume-pool.js';
+import { deviceAt, unmountEverywhere } from './pool-mounts.js';
+import { isVolumeName, PoolError, refusesWrites, type VolumePool, type VolumeUse } from './volume-pool.js';
 
 export interface MachinePoolOptions {
   /** The node's data directory. */
@@ -31,6 +34,14 @@ export interface MachinePoolOptions {
   readonly fileBytes: number;
   /** A disk or partition for volumes, in place of a file. */
   readonly device?: string;
+}
+
+/** What keeps the volumes of a pool busy. */
+export interface PoolUsers {
+  /** Stops serving a volume over NFS. */
+  unexport(volume: string): Promise<void>;
+  /** Kills the processes that have a mount whose line in mountinfo(5) matches a basic regular expression. */
+  kill(volume: string, mounts: string): Promise<void>;
 }
 
 const BTRFS_MAGIC = 0x9123683e;
@@ -99,12 +110,56 @@ export class MachinePool implements VolumePool {
     await this.limited?.checkQuotas();
   }
 
-  async trim(): Promise<void> {
+  /** Completes the erasures that a crash or an error interrupted. */
+  async finishErasing(area: Area): Promise<void> {
+    const directory = area === 'plain' ? this.plain : this.subvolumes;
+    for (const name of (await exists(directory)) ? await readdir(directory) : []) {
+      if (!name.startsWith(GOING)) continue;
+      const path = join(directory, name);
+      await (area === 'plain' ? eraseDirectory(path) : eraseSubvolume(this.deps.command, path)).catch(
+        (error: unknown) => this.deps.log.warn('failed to erase a volume', { path, error: errorText(error) }),
+      );
+    }
+  }
+
+  /** Whether the pool is a file of its own that refuses all writes, as it does after the disk below was full. */
+  async isFileReadOnly(): Promise<boolean> {
+    return (await refusesWrites(this.mount)) && (await exists(this.file)) && (await isMountPoint(this.mount));
+  }
+
+  async freeBytesBelow(): Promise<number> {
+    return (await spaceAt(this.file)).freeBytes;
+  }
+
+  /** Mounts a read-only pool file again. Whoever asks for a volume meanwhile waits. Throws unless it is writable then. */
+  async remount(users: PoolUsers): Promise<void> {
+    if (await this.isFileReadOnly()) {
+      const volumes = (await readdir(this.subvolumes)).filter(isVolumeName);
+      for (const volume of volumes) await users.unexport(volume);
+      const unmounted = (async () => {
+        for (const volume of volumes) await users.kill(volume, await poolWriters(this.mount, volume));
+        await unmountEverywhere(this.deps.command, this.mount);
+      })();
+      const mounted = Promise.allSettled([unmounted]).then(() => this.openOnce());
+      const [unmounting] = await Promise.allSettled([unmounted, this.openWith(mounted)]);
+      if (unmounting.status === 'rejected') throw unmounting.reason;
+      // A runtime that started a container in between has given it an empty directory below the mount point.
+      const below = await deviceAt(dirname(this.mount));
+      for (const volume of volumes) await users.kill(volume, ` ${below} [^ ]*/btrfs/volumes/${volume}[/ ]`);
+    }
+    await this.open();
+    if (await refusesWrites(this.mount)) throw new PoolError('ERR_POOL', 'it is still read-only: see the kernel log');
+  }
+
+  /** @param isUrgent also when little would be given back. */
+  async trim(isUrgent = false): Promise<void> {
+    await this.finishErasing('plain');
+    if (this.limited) await this.finishErasing('btrfs');
     const file = await stat(this.file).catch(() => undefined);
     if (!file || !(await isBtrfs(this.mount).catch(() => false))) return;
     const { blocks, bfree, bsize } = await statfs(this.mount);
     const unused = file.blocks * 512 - (blocks - bfree) * bsize;
-    if (unused < Math.min(MAX_UNUSED_BYTES, file.size * MAX_UNUSED)) return;
+    if (!isUrgent && unused < Math.min(MAX_UNUSED_BYTES, file.size * MAX_UNUSED)) return;
     await runOrThrow(this.deps.command, 'fstrim', ['--minimum', MIN_TRIM, this.mount], { timeoutMs: MOUNT_TIMEOUT_MS });
   }
 
@@ -154,7 +209,11 @@ export class MachinePool implements VolumePool {
   }
 
   private open(): Promise<VolumePool> {
-    this.opened ??= this.openOnce().catch((error: unknown) => {
+    return this.opened ?? this.openWith(this.openOnce());
+  }
+
+  private openWith(opening: Promise<VolumePool>): Promise<VolumePool> {
+    this.opened = opening.catch((error: unknown) => {
       this.opened = undefined;
       throw error;
     });

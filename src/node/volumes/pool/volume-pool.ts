@@ -39,7 +39,7 @@ export interface VolumePool {
   find(name: string): Promise<string | undefined>;
   /** Gives a volume another size. */
   resize(name: string, bytes: number): Promise<void>;
-  /** Deletes a volume with its data; nothing happens when there is none. */
+  /** Erases a volume that has no files; nothing happens when there is none. Data goes to the trash instead. */
   remove(name: string): Promise<void>;
   use(name: string): Promise<VolumeUse>;
   /** Names of volumes that nobody has written to: all that may go without being asked for. */

@@ -18,6 +18,7 @@ import { copyToSave } from '../archives/final-copy.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
+import type { Disposal } from '../trash/trash.js';
 import { VolumeGuard } from './guard.js';
 import { durationText, shownSeconds } from './lag.js';
 import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf } from './lease-plan.js';
@@ -26,7 +27,7 @@ import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
 import { createReplication, isDriversVolume, type ReplicationDeps } from './replication.js';
 import { settingsOf } from './replicator.js';
-import { numberText, type SnapshotNumber } from './snapshot-number.js';
+import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
 import { fetchFrom, httpTransport, ONLY, Refused, sendTo, type NodeRequest, type Receiver } from './transfer.js';
 import { volumesInUse } from './volume-users.js';
@@ -259,8 +260,11 @@ export class ReplicatedVolumes implements Receiver {
     }
   }
 
-  async remove(snapshot: string): Promise<void> {
-    if (await this.deps.pool.hasBtrfs()) await (await this.snapshots()).forget(snapshot);
+  /** Moves the newest snapshot of that name to the trash, and erases the earlier ones. */
+  async remove(name: string, disposal: Disposal): Promise<void> {
+    const newest = newestOf(await this.list(name));
+    if (newest) await this.deps.trash.putSnapshot(await (await this.snapshots()).pathOf(name, newest), name, disposal);
+    if (await this.deps.pool.hasBtrfs()) await (await this.snapshots()).forget(name);
   }
 
   /** Makes a volume with the content of a snapshot, or of another volume, that one of these machines has. */
@@ -298,17 +302,15 @@ export class ReplicatedVolumes implements Receiver {
     throw failure;
   }
 
-  /** Removes everything of a volume from this machine. */
-  async forget(volume: string): Promise<void> {
-    await this.discard(volume);
+  /** Moves the volume, or this machine's newest copy of it, to the trash, and removes everything else of it. */
+  async forget(volume: string, disposal: Disposal): Promise<void> {
+    const note = disposal.note ?? 'This is a copy. It may lack the last writes.';
+    if (!(await this.has(volume))) await this.remove(volume, { ...disposal, note });
+    await this.deps.trash.put(volume, disposal);
+    await this.deps.trash.eraseScratch(loadingNameOf(volume));
     if (await this.deps.pool.hasBtrfs()) await (await this.snapshots()).forget(volume);
     await this.disk.saveLineage(volume, []);
     await this.guard.release(volume);
-  }
-
-  /** Removes the volume itself, and what an agent left that was killed while it loaded an archive. */
-  private async discard(volume: string): Promise<void> {
-    for (const name of [volume, loadingNameOf(volume)]) await this.deps.pool.remove(name);
   }
 
   private snapshots(): Promise<Snapshots> {

@@ -7,18 +7,21 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { isNotFound } from '../../../api/errors.js';
+import { Quantity } from '../../../api/quantity.js';
 import { annotationOf, capacityOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import {
   CONTENT_FINALIZER,
   VOLUMESNAPSHOTCONTENTS,
   type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
+import { isDeletionRecorded } from '../../../api/storage/reclaim.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer, Lister } from '../../../client/informer.js';
 import { isVolumeName } from '../pool/volume-pool.js';
 import { isNotReadyFor } from '../replicated/copy-plan.js';
+import type { Disposal } from '../trash/trash.js';
 
 export interface SnapshotterDeps {
   readonly client: Client;
@@ -40,7 +43,8 @@ export interface SnapshotData {
   hasSnapshot(snapshot: string): Promise<boolean>;
   /** Sends a snapshot to another machine. */
   send(snapshot: string, node: string): Promise<void>;
-  remove(snapshot: string): Promise<void>;
+  /** Moves it to the trash. */
+  remove(snapshot: string, disposal: Disposal): Promise<void>;
 }
 
 const RETRY_MS = 10_000;
@@ -50,6 +54,17 @@ const MISSING_AFTER_MS = 30_000;
 /** The machines that have the data of a snapshot. */
 export const nodesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =>
   (metadata.annotations?.[COPIES] ?? '').split(',').filter((name) => name !== '');
+
+/** Only a deletion that a majority recorded starts the clock of the trash. */
+function disposalOf(content: VolumeSnapshotContent): Disposal {
+  const { namespace, name } = content.spec.volumeSnapshotRef;
+  const size = content.status?.restoreSize;
+  const capacity = size === undefined ? {} : { capacity: Quantity.of(size, 'BinarySI').toString() };
+  const claim = namespace && name ? { namespace, name, ...capacity } : undefined;
+  if (isDeletionRecorded(content)) return { cause: 'deleted', reason: 'SnapshotDeleted', claim };
+  const note = 'The VolumeSnapshotContent was deleted, but no majority of the peers confirmed that.';
+  return { cause: 'set-aside', reason: 'UnconfirmedDeletion', note, claim };
+}
 
 export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   const { client, clock, contents, data, log } = deps;
@@ -181,7 +196,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
     const isNobodys = homes.length === 0;
     if (!isNobodys && !homes.includes(node)) return { requeueAfterMs: RETRY_MS };
     if (content.spec.deletionPolicy === 'Delete' && !isNobodys)
-      await data.remove(content.spec.source.snapshotHandle ?? name);
+      await data.remove(content.spec.source.snapshotHandle ?? name, disposalOf(content));
     const others = homes.filter((home) => home !== node);
     try {
       if (others.length > 0) await place(content, others);

@@ -1,29 +1,49 @@
 /** The calls that destroy files in the pool. The trash uses them for data, and the pools for what a crash left half made. */
-import { lstat, readdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { lstat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
-import { removeTree } from '../mounts.js';
+import { KeyedMutex } from '../keyed-mutex.js';
+import { mountsBelow, removeTree } from '../mounts.js';
 
 /** The prefix of data that is being erased. */
 export const GOING = '.going-';
 const OPTIONS = { timeoutMs: 60_000 };
+/** The inode number of the root of every btrfs subvolume. */
+const SUBVOLUME_INODE = '256';
+/** By path: the periodic sweep may come across an erasure that is still running. */
+const turns = new KeyedMutex();
 
-/** Deletes a subvolume and its quota group, which would stay for ever. Nothing happens if there is none. */
-export async function eraseSubvolume(command: Command, path: string): Promise<void> {
-  const found = await lstat(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
+/** Deletes a subvolume, with those that a pod created in it. Nothing happens if there is none. */
+export function eraseSubvolume(command: Command, path: string): Promise<void> {
+  return turns.take(path, async () => {
+    const found = await lstat(path).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return undefined;
+      throw error;
+    });
+    if (!found) return;
+    try {
+      await deleteSubvolume(command, path);
+    } catch (error) {
+      const nested = await subvolumesIn(command, path);
+      if (nested.length === 0) throw error;
+      for (const one of [...nested, path]) await deleteSubvolume(command, one);
+    }
   });
-  if (!found) return;
+}
+
+/** The deepest first. What is mounted in the subvolume belongs to somebody else. */
+async function subvolumesIn(command: Command, path: string): Promise<string[]> {
+  if ((await mountsBelow(path)).length > 0) return [];
+  const args = [path, '-depth', '-mindepth', '1', '-type', 'd', '-inum', SUBVOLUME_INODE, '-print0'];
+  return (await runOrThrow(command, 'find', args, OPTIONS)).split('\0').filter((one) => one !== '');
+}
+
+/** With its quota group, which would stay for ever. */
+async function deleteSubvolume(command: Command, path: string): Promise<void> {
   const id = (await runOrThrow(command, 'btrfs', ['inspect-internal', 'rootid', path], OPTIONS)).trim();
   await runOrThrow(command, 'btrfs', ['subvolume', 'delete', path], OPTIONS);
   await command.run('btrfs', ['qgroup', 'destroy', `0/${id}`, dirname(path)], OPTIONS);
 }
 
 /** Nothing happens if there is none. */
-export const eraseDirectory = (path: string): Promise<void> => removeTree(path);
-
-/** Completes the erasures of plain directories that a crash interrupted. */
-export async function finishErasing(directory: string): Promise<void> {
-  for (const name of await readdir(directory)) if (name.startsWith(GOING)) await eraseDirectory(join(directory, name));
-}
+export const eraseDirectory = (path: string): Promise<void> => turns.take(path, () => removeTree(path));

@@ -14,7 +14,7 @@ import { errorText } from '../../../base/log.js';
 import { isTrashId, parseTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
-import { eraseDirectory, eraseSubvolume, finishErasing, GOING } from './erase.js';
+import { eraseDirectory, eraseSubvolume, GOING } from './erase.js';
 import type { Area, Room, StoredEntry, TrashDisk } from './trash-disk.js';
 
 const DATA = '.trash-';
@@ -32,8 +32,11 @@ export class PoolTrashDisk implements TrashDisk {
     const path = await this.pool.find(volume);
     if (path === undefined) return undefined;
     const directory = await opendir(path);
-    const first = await directory.read().finally(() => directory.close());
-    return { area: path.startsWith(this.pool.mount) ? 'btrfs' : 'plain', isEmpty: first === null };
+    try {
+      return { area: path.startsWith(this.pool.mount) ? 'btrfs' : 'plain', isEmpty: (await directory.read()) === null };
+    } finally {
+      await directory.close();
+    }
   }
 
   async load(): Promise<StoredEntry[]> {
@@ -107,13 +110,14 @@ export class PoolTrashDisk implements TrashDisk {
   }
 
   async settle(area: Area): Promise<void> {
+    await this.pool.finishErasing(area);
+    if (area === 'plain') return;
     const directory = await this.pool.directoryOf(area);
-    if (area === 'plain') return finishErasing(directory);
     // btrfs frees the extents of a deleted subvolume in the background, starting with the next commit.
     await this.btrfs('filesystem', 'sync', directory);
     await this.btrfs('subvolume', 'sync', directory);
     await this.btrfs('filesystem', 'sync', directory);
-    await this.pool.trim();
+    await this.pool.trim(true);
   }
 
   room(area: Area): Promise<Room> {
@@ -122,7 +126,11 @@ export class PoolTrashDisk implements TrashDisk {
 
   async usedBytes(area: Area, id: string): Promise<number> {
     const path = await this.pathOf(area, id);
-    if (area === 'btrfs') return (await (await this.pool.btrfs()).pool.quotaAt(path)).referenced;
+    if (area === 'btrfs') {
+      // Quotas count only what is committed.
+      await this.btrfs('filesystem', 'sync', path);
+      return (await (await this.pool.btrfs()).pool.quotaAt(path)).referenced;
+    }
     return Number.parseInt(await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], OPTIONS), 10);
   }
 

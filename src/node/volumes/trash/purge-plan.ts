@@ -19,13 +19,16 @@ export const MAX_DELETED_ENTRIES = 1_000;
 /** A pool must be full for this long before data that was set aside is erased, so that a short fault costs none. */
 export const FULL_GRACE_MS = 3_600_000;
 
-const LOW_SHARE = 0.1;
+/** Above the kubelet's default threshold, so that the trash is emptied before pods are evicted. */
+const LOW_SHARE = 0.15;
+const MAX_LOW_BYTES = 10 * 2 ** 30;
 /** A little more than a new volume needs. */
-const LOW_BYTES = 80 * 2 ** 20;
+const MIN_LOW_BYTES = 80 * 2 ** 20;
 const FULL_SHARE = 0.02;
 const FULL_BYTES = 2 ** 30;
 
-const isShort = ({ freeBytes, totalBytes }: Space) => freeBytes < Math.max(totalBytes * LOW_SHARE, LOW_BYTES);
+const isShort = ({ freeBytes, totalBytes }: Space) =>
+  freeBytes < Math.max(Math.min(totalBytes * LOW_SHARE, MAX_LOW_BYTES), MIN_LOW_BYTES);
 
 export const isUnderPressure = (room: Room): boolean =>
   isShort(room) || (room.below !== undefined && isShort(room.below));

@@ -57,6 +57,8 @@ interface Held {
 export class Trash {
   private readonly turns = new KeyedMutex();
   private held: Map<string, Held> | undefined;
+  /** Whether {@link held} must be read from the disk again. */
+  private isStale = false;
   private readonly fullSinceMs = new Map<Area, number>();
   /** Areas whose free space may not yet reflect what was erased. An earlier agent may have erased something. */
   private readonly unsettled = new Set<Area>(['btrfs', 'plain']);
@@ -73,8 +75,10 @@ export class Trash {
     return this.inTurn(async (held) => {
       const found = await disk.inspect(volume);
       if (!found) return undefined;
-      if (found.isEmpty) return void (await disk.eraseVolume(volume));
-      return this.add(held, found.area, volume, disposal, (id) => disk.moveIn(found.area, volume, id));
+      const { area, isEmpty } = found;
+      if (!isEmpty) return this.add(held, area, volume, disposal, (id) => disk.moveIn(area, volume, id));
+      await disk.eraseVolume(volume);
+      return undefined;
     });
   }
 
@@ -124,14 +128,15 @@ export class Trash {
     });
   }
 
-  /** Erases what is due and saves the ages. Call it every few seconds. Entries that `isWanted` accepts are left alone. */
-  async maintain(isWanted: (id: string) => boolean = () => false): Promise<void> {
+  /** Erases what is due and saves the ages. Call it every few seconds. */
+  async maintain(): Promise<void> {
     const failures = new Map<string, unknown>();
-    const isSpared = (id: string) => failures.has(id) || isWanted(id);
     for (;;) {
       const areas = await this.measure();
       const isDone = await this.inTurn(async (held) => {
-        const entries = this.aged(held).filter(({ id }) => !isSpared(id));
+        // Something else was erased during the measurement.
+        for (const area of this.unsettled) areas.delete(area);
+        const entries = this.aged(held).filter(({ id }) => !failures.has(id));
         const next = nextPurge(entries, areas, this.retentionMs);
         if (!next) return true;
         // An entry that cannot be erased must not keep the others, nor cost data that was set aside.
@@ -148,7 +153,7 @@ export class Trash {
   /** Writes the records whose age on the disk is behind by `behindMs` or more. */
   saveAges(behindMs = 0): Promise<void> {
     return this.inTurn(async (held) => {
-      for (const one of [...held.values()]) {
+      for (const one of held.values()) {
         const sinceMs = this.deps.clock.monotonicMs();
         if (one.isSaved && sinceMs - one.sinceMs < behindMs) continue;
         const entry = agedTo(one, sinceMs);
@@ -215,7 +220,8 @@ export class Trash {
         if (!isFull(room)) this.fullSinceMs.delete(area);
         else if (!this.fullSinceMs.has(area)) {
           this.fullSinceMs.set(area, clock.monotonicMs());
-          for (const entry of here) if (entry.cause === 'set-aside') this.deps.onChange?.({ type: 'threatened', entry });
+          for (const entry of here)
+            if (entry.cause === 'set-aside') this.deps.onChange?.({ type: 'threatened', entry });
         }
         const nowMs = clock.monotonicMs();
         areas.set(area, { room, fullForMs: nowMs - (this.fullSinceMs.get(area) ?? nowMs) });
@@ -237,8 +243,6 @@ export class Trash {
       throw error;
     }
   }
-
-  private isStale = false;
 
   private inTurn<T>(work: (held: Map<string, Held>) => Promise<T>): Promise<T> {
     return this.turns.take('', async () => {

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../../src/api/resource.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../../src/api/types/core-v1.js';
 import { persistentVolumeController } from '../../../../src/control/controllers/persistentvolume/controller.js';
-import { volumeProtectionController } from '../../../../src/control/controllers/volumeprotection/controller.js';
+import {
+  claimProtectionController,
+  volumeProtectionController,
+} from '../../../../src/control/controllers/volumeprotection/controller.js';
 import { localProvisioner } from '../../../../src/node/volumes/local/provisioner.js';
 import { SimPool } from '../../../../src/testing/sim-pool.js';
 import { claim, storageClass } from '../../api/storage/objects.js';
@@ -39,7 +42,7 @@ describe('volumes of a machine', () => {
       },
       'h1',
     );
-    const others = [persistentVolumeController(h), volumeProtectionController(h)];
+    const others = [persistentVolumeController(h), claimProtectionController(h), volumeProtectionController(h)];
     await h.client.create(NODES, { metadata: { name: 'h1' } });
     await h.client.create(STORAGECLASSES, storageClass('local'));
     await h.client.create(STORAGECLASSES, storageClass('nfs', { parameters: { nfs: 'true' } }));

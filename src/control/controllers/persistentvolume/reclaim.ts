@@ -1,0 +1,51 @@
+/** The steps that the binder and the protection controllers share on the way to reclaiming a volume. */
+import { isNotFound } from '../../../api/errors.js';
+import { PERSISTENTVOLUMES } from '../../../api/resource.js';
+import { CLAIM_DELETED, isGivenUpBy, WAITING_FOR_MAJORITY } from '../../../api/storage/reclaim.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+import type { ReconcileResult } from '../../../client/controller.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Lister } from '../../../client/informer.js';
+import type { Majority } from '../majority.js';
+
+const MAJORITY_RETRY_MS = 5_000;
+const WAITING_TEXT =
+  'The volume is reclaimed once a majority of the registered peers has recorded the deletion. See "skein status".';
+
+/** The volumes that deleting the claim gives up. A claim that is not bound yet may already have one. */
+export function volumesOfClaim(volumes: Lister<PersistentVolume>, claim: PersistentVolumeClaim): PersistentVolume[] {
+  const named = claim.spec?.volumeName;
+  const candidates = named ? [volumes.get('', named) ?? []].flat() : volumes.list();
+  return candidates.filter((volume) => isGivenUpBy(volume, claim));
+}
+
+export async function setClaimDeleted(client: Client, volume: PersistentVolume, isDeleted: boolean): Promise<void> {
+  const annotations = { [CLAIM_DELETED]: isDeleted ? volume.spec?.claimRef?.uid : null };
+  // Only taking the evidence back depends on what else the volume says.
+  const version = isDeleted ? {} : { resourceVersion: volume.metadata.resourceVersion };
+  try {
+    const patch = { metadata: { annotations, ...version } };
+    await client.patch(PERSISTENTVOLUMES, '', volume.metadata.name ?? '', 'merge', patch);
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+/** After a majority could not be confirmed: says so on the volume once this peer knows that it has none, and retries. */
+export async function waitForMajority(
+  { client, majority }: { readonly client: Client; readonly majority: Majority },
+  events: EventRecorder,
+  volume: PersistentVolume,
+): Promise<ReconcileResult> {
+  if (!majority.held()) {
+    const object = { apiVersion: 'v1', kind: 'PersistentVolume', ...volume };
+    if (volume.status?.phase !== 'Bound') events.event(object, 'Warning', WAITING_FOR_MAJORITY, WAITING_TEXT);
+    else if (volume.status.reason !== WAITING_FOR_MAJORITY) {
+      const status = { ...volume.status, reason: WAITING_FOR_MAJORITY, message: WAITING_TEXT };
+      await client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...volume, status });
+      events.event(object, 'Warning', WAITING_FOR_MAJORITY, WAITING_TEXT);
+    }
+  }
+  return { requeueAfterMs: MAJORITY_RETRY_MS };
+}

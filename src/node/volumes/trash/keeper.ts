@@ -1,0 +1,145 @@
+/** Runs the trash of this node: erases what is due, and reports what it holds in Events and metrics. */
+import type { Cancel, Clock } from '../../../base/clock.js';
+import type { Service } from '../../../base/lifecycle.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import type { Counter, Gauge, Metrics } from '../../../base/metrics.js';
+import type { ListedTrash } from '../../../api/storage/trash.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Lister } from '../../../client/informer.js';
+import { eventOf } from './events.js';
+import { originOf } from './origin.js';
+import type { Entry } from './purge-plan.js';
+import type { TrashDisk } from './trash-disk.js';
+import { Trash, type TrashChange } from './trash.js';
+
+export interface TrashKeeperDeps {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly metrics: Metrics;
+  readonly events: EventRecorder;
+  readonly disk: TrashDisk;
+  readonly volumes: Lister<PersistentVolume>;
+}
+
+const MAINTAIN_MS = 5_000;
+/** After a failure, such as a pool that cannot be mounted. */
+const RETRY_MS = 60_000;
+/** A list waits this long for the sizes of new entries. */
+const MEASURE_WAIT_MS = 3_000;
+
+export class TrashKeeper implements Service {
+  readonly name = 'volumes/trash';
+  readonly trash: Trash;
+  /** By id; undefined for an entry that could not be measured. */
+  private readonly sizes = new Map<string, number | undefined>();
+  private readonly gauges: { readonly entries: Gauge; readonly bytes: Gauge };
+  private readonly purged: Counter;
+  private cancel: Cancel | undefined;
+  private measuring: Promise<void> | undefined;
+  private isBusy = false;
+  private retryAtMs = -Infinity;
+
+  constructor(
+    private readonly deps: TrashKeeperDeps,
+    private readonly node: string,
+    retentionMs: number,
+  ) {
+    const { metrics, volumes } = deps;
+    this.trash = new Trash(
+      { ...deps, originOf: (name) => originOf(volumes.get('', name)), onChange: (change) => this.report(change) },
+      retentionMs,
+    );
+    this.gauges = {
+      entries: metrics.gauge('skein_volume_trash_entries', 'Volumes and snapshots in the trash, by cause', ['cause']),
+      bytes: metrics.gauge('skein_volume_trash_bytes', 'Size of the files in the trash, by cause', ['cause']),
+    };
+    this.purged = metrics.counter('skein_volume_trash_purged_total', 'Entries erased from the trash, by reason', [
+      'reason',
+    ]);
+  }
+
+  start(): Promise<void> {
+    this.cancel = this.deps.clock.interval(MAINTAIN_MS, () => void this.maintain());
+    return Promise.resolve();
+  }
+
+  /** Does not wait for an erasure, which may take minutes and is completed by the next agent. */
+  async stop(): Promise<void> {
+    this.cancel?.();
+    if (this.isBusy || this.sizes.size === 0) return;
+    await this.trash.saveAges().catch((error: unknown) => {
+      this.deps.log.warn('failed to save the ages in the volume trash', { error: errorText(error) });
+    });
+  }
+
+  async list(): Promise<ListedTrash[]> {
+    const entries = await this.trash.list();
+    await new Promise<void>((resolve) => {
+      const cancel = this.deps.clock.timer(MEASURE_WAIT_MS, resolve);
+      void this.measure(entries).then(cancel).then(resolve);
+    });
+    return entries.map((entry) => {
+      const { area: _, ...record } = entry;
+      const usedBytes = this.sizes.get(record.id);
+      const expiry = { expiresInMs: Math.max(0, this.trash.retentionMs - record.agedMs) };
+      return {
+        ...record,
+        ...(usedBytes === undefined ? {} : { usedBytes }),
+        ...(record.cause === 'deleted' && expiry),
+      };
+    });
+  }
+
+  private async maintain(): Promise<void> {
+    const { clock, log } = this.deps;
+    if (this.isBusy || clock.monotonicMs() < this.retryAtMs) return;
+    this.isBusy = true;
+    try {
+      await this.trash.maintain();
+      const entries = await this.trash.list();
+      void this.measure(entries);
+      for (const cause of ['deleted', 'set-aside']) {
+        const sizes = entries.filter((entry) => entry.cause === cause).map(({ id }) => this.sizes.get(id) ?? 0);
+        const bytes = sizes.reduce((sum, size) => sum + size, 0);
+        this.gauges.entries.set(sizes.length, { cause });
+        this.gauges.bytes.set(bytes, { cause });
+      }
+    } catch (error) {
+      this.retryAtMs = clock.monotonicMs() + RETRY_MS;
+      log.warn('failed to maintain the volume trash', { error: errorText(error) });
+    } finally {
+      this.isBusy = false;
+    }
+  }
+
+  /** Measures each entry once, one at a time. Never rejects. */
+  private measure(entries: readonly Entry[]): Promise<void> {
+    const measureAll = async () => {
+      const ids = new Set(entries.map(({ id }) => id));
+      for (const id of this.sizes.keys()) if (!ids.has(id)) this.sizes.delete(id);
+      for (const entry of entries) {
+        if (this.sizes.has(entry.id)) continue;
+        const size = await this.trash.usedBytes(entry).catch((error: unknown) => {
+          this.deps.log.warn('failed to measure an entry of the trash', { id: entry.id, error: errorText(error) });
+          return undefined;
+        });
+        this.sizes.set(entry.id, size);
+      }
+    };
+    return (this.measuring ??= measureAll().finally(() => (this.measuring = undefined)));
+  }
+
+  /** On the Node, because the claim is usually gone. The owner of a claim that lives on is told too. */
+  private report(change: TrashChange): void {
+    const { node } = this;
+    const { type, reason, message } = eventOf(change, node, this.trash.retentionMs);
+    if (change.type === 'purged') this.purged.inc({ reason: change.reason });
+    const { events } = this.deps;
+    events.event({ apiVersion: 'v1', kind: 'Node', metadata: { name: node, uid: node } }, type, reason, message);
+    const { cause, claim } = change.entry;
+    if (change.type !== 'put' || cause !== 'set-aside' || !claim?.uid) return;
+    const metadata = { namespace: claim.namespace, name: claim.name, uid: claim.uid };
+    events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata }, type, reason, message);
+  }
+}
