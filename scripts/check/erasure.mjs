@@ -1,0 +1,41 @@
+// Volume data is erased only by the trash (ADR 47). Any other call that destroys something in a pool is listed here with
+// the reason why no data is lost. A new one fails the check until it goes through the trash or is added.
+import { readFileSync } from 'node:fs';
+
+const TRASH = 'src/node/volumes/trash/';
+
+const ERASING = [
+  /\bpool\.remove\(/,
+  /\b(?:eraseSubvolume|eraseDirectory|eraseVolume|emptyTree|snapshotRemover)\(/,
+  /'subvolume',\s*'delete'/,
+  /\b(?:snapshots|snapshots\(\)\))\.(?:forget|forgetAll|remove)\(/,
+];
+
+/** By file: the number of such calls, and what they erase. */
+const ALLOWED = {
+  'src/node/volumes/pool/btrfs-pool.ts': [5, 'what a crash left half made or half erased, and `remove` itself'],
+  'src/node/volumes/pool/directory-pool.ts': [1, '`remove` itself'],
+  'src/node/volumes/pool/machine-pool.ts': [2, 'what the trash had begun to erase'],
+  'src/node/volumes/local/provisioner.ts': [1, 'a volume without files and without a PersistentVolume'],
+  'src/node/volumes/replicated/replica-disk.ts': [2, 'data that a snapshot on this node or the trash also has'],
+  'src/node/volumes/replicated/replicated-volumes.ts': [5, 'temporary snapshots, and older ones of data in the trash'],
+  'src/node/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
+  'src/node/volumes/replicated/outgoing-clones.ts': [1, 'temporary snapshots'],
+  'src/node/volumes/replicated/subvolumes.ts': [1, '`snapshotRemover` itself'],
+  'src/federation/volumes/copy-store.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
+  'src/installation/data-directory.ts': [1, 'the whole data directory, which an administrator has confirmed'],
+};
+
+function callsIn(file) {
+  const code = readFileSync(file, 'utf8').replace(/^\s*(?:\/\/|\/?\*|export (?:async )?function ).*$/gm, '');
+  return ERASING.reduce((count, pattern) => count + code.split(pattern).length - 1, 0);
+}
+
+export function checkErasure(files) {
+  return files.flatMap((file) => {
+    if (file.startsWith(TRASH) || file.startsWith('src/testing/')) return [];
+    const [found, [allowed] = [0]] = [callsIn(file), ALLOWED[file]];
+    if (found <= allowed) return [];
+    return [`${file}: ${found} calls erase volume data and ${allowed} may: use the Trash, or see scripts/check/erasure.mjs`];
+  });
+}
