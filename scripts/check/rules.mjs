@@ -1,7 +1,8 @@
-// The project's own rules for src/: imports between folders, the clock and randomness seam, regular expressions. Part of npm run check.
+// The project's own rules for src/: imports between folders, the clock and randomness seam, erasure of volume data, regular expressions. Part of npm run check.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import { checkErasure } from './erasure.mjs';
 import { checkRegexes } from './regexes.mjs';
 
 let failed = false;
@@ -56,6 +57,7 @@ function seamProblems(file) {
 
 report('imports', sources.flatMap(importProblems));
 report('clock and randomness only through base/', sources.flatMap(seamProblems));
+report('only the trash erases volume data', checkErasure(sources));
 const typed = listed.stdout.split('\n').filter((file) => /\.tsx?$/.test(file));
 report('regular expressions are linear', checkRegexes(typed));
 process.exit(failed ? 1 : 0);
