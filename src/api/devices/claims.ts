@@ -32,9 +32,10 @@ export interface PodClaim {
 
 /** The claims that the pod needs. An entry whose status has no claim name needs none. */
 export function claimNamesOf({ spec, status }: Pod): PodClaim[] {
+  const statuses = new Map(status?.resourceClaimStatuses?.toReversed().map((one) => [one.name, one]));
   const claims = (spec?.resourceClaims ?? []).flatMap(({ name: reference, resourceClaimName }): PodClaim[] => {
     if (resourceClaimName !== undefined) return [{ reference, name: resourceClaimName, isGenerated: false }];
-    const made = status?.resourceClaimStatuses?.find(({ name }) => name === reference);
+    const made = statuses.get(reference);
     return made && !made.resourceClaimName ? [] : [{ reference, name: made?.resourceClaimName, isGenerated: true }];
   });
   const extended = status?.extendedResourceClaimStatus?.resourceClaimName;

@@ -2,7 +2,7 @@
 import type { DeepReadonly } from '../object.js';
 import type { Container, PodSpec } from '../types/core-v1.js';
 import { addTo, amountsOf, raiseTo, type Amounts } from './amounts.js';
-import type { Quantity } from '../quantity.js';
+import { Quantity } from '../quantity.js';
 
 type Spec = DeepReadonly<PodSpec> | undefined;
 
@@ -22,9 +22,9 @@ function whole(spec: Spec, which: 'requests' | 'limits'): Map<string, Quantity> 
     if (container.restartPolicy === 'Always') {
       addTo(total, needs);
       addTo(sidecars, needs);
-      raiseTo(peak, sidecars);
     } else {
-      addTo(needs, sidecars);
+      // What only the sidecars name is in the total already, so the work is linear in the size of the pod.
+      for (const [name, amount] of needs) needs.set(name, amount.add(sidecars.get(name) ?? Quantity.ZERO));
       raiseTo(peak, needs);
     }
   }

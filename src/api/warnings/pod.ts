@@ -128,6 +128,9 @@ function conflictOf(a: DeepReadonly<ContainerPort>, b: DeepReadonly<ContainerPor
   return hostA === hostB && (ipA === '') !== (ipB === '') ? 'dangerously ambiguous' : undefined;
 }
 
+/** A port is compared with so many earlier ones of its number: the pairs of all would grow with the square of the pod's size. */
+const MAX_PORTS_COMPARED = 8;
+
 function portWarnings(containers: readonly (readonly [AnyContainer, string])[]): string[] {
   const warnings: string[] = [];
   const seen = new Map<string, PlacedPort[]>();
@@ -145,7 +148,7 @@ function portWarnings(containers: readonly (readonly [AnyContainer, string])[]):
         const conflict = conflictOf(port, other.port);
         if (conflict) warnings.push(`${path}: ${conflict} port definition with ${other.path}`);
       }
-      seen.set(key, [...others, { path, port }]);
+      if (others.length < MAX_PORTS_COMPARED) seen.set(key, [...others, { path, port }]);
     }
   }
   return warnings;

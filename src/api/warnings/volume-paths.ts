@@ -1,4 +1,5 @@
 /** Files of one volume that take each other's place: one is overwritten, or one is a folder that another needs as a file. */
+import { compareText } from '../../base/text-order.js';
 import type { DeepReadonly } from '../object.js';
 import type { Volume } from '../types/core-v1.js';
 
@@ -13,15 +14,28 @@ type Items = readonly { readonly path: string }[] | undefined;
 const placed = (items: Items, source = ''): Placed[] =>
   (items ?? []).map(({ path }) => ({ path: path.replace(/(?<!\/)\/+$/, ''), source }));
 const shown = ({ path, source }: Placed) => (source === '' ? `"${path}"` : `"${path}" (${source})`);
-const overlap = (a: string, b: string) => `${a}/`.startsWith(`${b}/`) || `${b}/`.startsWith(`${a}/`);
+
+/** Of one volume. A thousand files at one path are half a million pairs, and a response has room for a few dozen warnings. */
+const MAX_OVERLAPS = 64;
 
 function overlaps(files: readonly Placed[]): string[] {
-  return files.flatMap((file, index) =>
-    files
-      .slice(0, index)
-      .filter((other) => file.path !== '' && other.path !== '' && overlap(file.path, other.path))
-      .map((other) => `${shown(file)} with ${shown(other)}`),
-  );
+  const sorted = files
+    .flatMap((file, index) => (file.path === '' ? [] : [{ file, index, folder: `${file.path}/` }]))
+    .sort((a, b) => compareText(a.folder, b.folder));
+  type Entry = (typeof sorted)[number];
+  const pairs: (readonly [later: Entry, earlier: Entry])[] = [];
+  // In this order, all that is in a folder comes right after it.
+  const enclosing: Entry[] = [];
+  for (const entry of sorted) {
+    if (pairs.length >= MAX_OVERLAPS) break;
+    while (!entry.folder.startsWith(enclosing.at(-1)?.folder ?? '')) enclosing.pop();
+    for (const other of enclosing) pairs.push(entry.index > other.index ? [entry, other] : [other, entry]);
+    enclosing.push(entry);
+  }
+  return pairs
+    .sort((a, b) => a[0].index - b[0].index || a[1].index - b[1].index)
+    .slice(0, MAX_OVERLAPS)
+    .map(([later, earlier]) => `${shown(later.file)} with ${shown(earlier.file)}`);
 }
 
 type Source = NonNullable<NonNullable<DeepReadonly<Volume>['projected']>['sources']>[number];

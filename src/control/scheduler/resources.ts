@@ -57,8 +57,20 @@ export class Resources {
     this.scoredMemory += sign * other.scoredMemory;
     if (!other.scalars) return this;
     this.scalars ??= new Map();
-    for (const [name, value] of other.scalars) this.scalars.set(name, (this.scalars.get(name) ?? 0) + sign * value);
+    for (const [name, value] of other.scalars) {
+      const sum = (this.scalars.get(name) ?? 0) + sign * value;
+      // A node would otherwise remember every name that any of its pods ever requested.
+      if (sum === 0 && sign < 0) this.scalars.delete(name);
+      else this.scalars.set(name, sum);
+    }
     return this;
+  }
+
+  /** A copy without the scalars that `other` does not name. The work does not grow with the scalars of this one. */
+  narrowedTo(other: Resources): Resources {
+    const out = Object.assign(new Resources(), this, { scalars: undefined }) as Resources;
+    for (const name of other.scalars?.keys() ?? []) (out.scalars ??= new Map()).set(name, this.scalars?.get(name) ?? 0);
+    return out;
   }
 
   /** Raises every amount to at least the other's. */
@@ -98,8 +110,7 @@ export function podRequests(spec: PodSpec | undefined): Resources {
     if (container.restartPolicy === 'Always') {
       total.add(needs);
       sidecars.add(needs);
-      initPeak.raiseTo(sidecars);
-    } else initPeak.raiseTo(needs.add(sidecars));
+    } else initPeak.raiseTo(needs.add(sidecars.narrowedTo(needs)));
   }
   total.raiseTo(initPeak);
   applyPodLevel(total, spec?.resources?.requests);

@@ -161,8 +161,15 @@ function isFilled({ metadata, spec }: Pod, name: string, { readOnly, isUnmanaged
   return volume?.emptyDir ? !volume.emptyDir.medium : volume?.persistentVolumeClaim !== undefined;
 }
 
-const subPathOf = ({ subPath = '', subPathExpr }: VolumeMount, env: Environment): string =>
-  subPathExpr ? expand(subPathExpr, (name) => env.find(([key]) => key === name)?.[1]) : subPath;
+/** A container's mounts share one index of its variables. */
+const variablesOf = new WeakMap<Environment, ReadonlyMap<string, string>>();
+
+function subPathOf({ subPath = '', subPathExpr }: VolumeMount, env: Environment): string {
+  if (!subPathExpr) return subPath;
+  const values = variablesOf.get(env) ?? new Map(env);
+  variablesOf.set(env, values);
+  return expand(subPathExpr, (name) => values.get(name));
+}
 
 async function sourcePath(
   { pod, start, files }: ConfigContext,

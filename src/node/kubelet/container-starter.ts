@@ -223,8 +223,9 @@ export class ContainerStarter {
   /** The images that the container mounts, by the names of their volumes; undefined when one is not to be had now. */
   private async imageVolumes(state: PodState, spec: Start['spec']): Promise<Map<string, Image> | undefined> {
     const images = new Map<string, Image>();
+    const mounted = new Set(spec.volumeMounts?.map(({ name }) => name));
     for (const { name, image: source } of state.pod.spec?.volumes ?? []) {
-      if (!source || !spec.volumeMounts?.some((mount) => mount.name === name)) continue;
+      if (!source || !mounted.has(name)) continue;
       const image = await this.image(state, spec, source.reference ?? '', source.pullPolicy);
       if (!image) return undefined;
       images.set(name, image);

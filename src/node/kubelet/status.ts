@@ -359,8 +359,9 @@ function readyTruth(phase: Phase, statuses: readonly ContainerStatus[]): Truth {
 function gatesTruth(pod: Pod, containersReady: Truth): Truth {
   if (containersReady[0] !== 'True') return containersReady;
   const texts: string[] = [];
+  const conditions = new Map(pod.status?.conditions?.toReversed().map((one) => [one.type, one]));
   for (const { conditionType } of pod.spec?.readinessGates ?? []) {
-    const gate = pod.status?.conditions?.find(({ type }) => type === conditionType);
+    const gate = conditions.get(conditionType);
     if (!gate) texts.push(`corresponding condition of pod readiness gate "${conditionType}" does not exist.`);
     else if (gate.status !== 'True') {
       texts.push(`the status of pod readiness gate "${conditionType}" is not "True", but ${gate.status}`);

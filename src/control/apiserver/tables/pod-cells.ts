@@ -34,17 +34,17 @@ class RestartCount {
   }
 }
 
-const isSidecar = (pod: Pod, name: string) =>
-  pod.spec?.initContainers?.some((container) => container.name === name && container.restartPolicy === 'Always') ===
-  true;
+const sidecarsOf = ({ spec }: Pod) =>
+  new Set(spec?.initContainers?.filter(({ restartPolicy }) => restartPolicy === 'Always').map(({ name }) => name));
 
 /** The reason that a pod's init containers give it; undefined when they are through. */
 function initReason(pod: Pod): string | undefined {
   const total = pod.spec?.initContainers?.length ?? 0;
+  const sidecars = sidecarsOf(pod);
   for (const [index, status] of (pod.status?.initContainerStatuses ?? []).entries()) {
     const { terminated, waiting } = status.state ?? {};
     if (terminated && terminated.exitCode === 0) continue;
-    if (isSidecar(pod, status.name) && status.started === true) continue;
+    if (sidecars.has(status.name) && status.started === true) continue;
     if (terminated) return terminated.reason ? `Init:${terminated.reason}` : endText(terminated, 'Init:');
     if (waiting?.reason && waiting.reason !== 'PodInitializing') return `Init:${waiting.reason}`;
     return `Init:${index}/${total}`;
@@ -63,9 +63,10 @@ export function summarizePod(pod: Pod, nowMs: number): PodSummary {
   const initRestarts = new RestartCount();
   const sidecarRestarts = new RestartCount();
   for (const container of spec?.initContainers ?? []) if (container.restartPolicy === 'Always') total += 1;
+  const sidecars = sidecarsOf(pod);
   for (const container of status?.initContainerStatuses ?? []) {
     initRestarts.add(container);
-    if (!isSidecar(pod, container.name)) continue;
+    if (!sidecars.has(container.name)) continue;
     sidecarRestarts.add(container);
     if (container.ready && container.started === true) ready += 1;
   }

@@ -35,13 +35,23 @@ export function targetPort(port: ServicePort, pod: Pod): number | undefined {
   const target = port.targetPort ?? port.port;
   if (typeof target === 'number') return target === 0 ? port.port : target;
   if (target === '') return port.port;
-  const protocol = port.protocol ?? 'TCP';
+  return namedPortsOf(pod).get(`${port.protocol ?? 'TCP'} ${target}`);
+}
+
+/** API objects are frozen and shared, so each pod's ports are indexed once, and not searched for every port of every Service. */
+const namedPorts = new WeakMap<Pod, ReadonlyMap<string, number>>();
+
+function namedPortsOf(pod: Pod): ReadonlyMap<string, number> {
+  const known = namedPorts.get(pod);
+  if (known) return known;
   const restartable = (pod.spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  for (const container of [...(pod.spec?.containers ?? []), ...restartable]) {
-    const found = container.ports?.find((p) => p.name === target && (p.protocol ?? 'TCP') === protocol);
-    if (found) return found.containerPort;
-  }
-  return undefined;
+  const all = [...(pod.spec?.containers ?? []), ...restartable].flatMap(({ ports = [] }) => ports);
+  // The first of a name counts.
+  const index = new Map(
+    all.toReversed().map(({ protocol = 'TCP', name = '', containerPort }) => [`${protocol} ${name}`, containerPort]),
+  );
+  namedPorts.set(pod, index);
+  return index;
 }
 
 export function podRef({ metadata }: Pod): ObjectReference {
