@@ -82,7 +82,7 @@ describe('streaming under garbage', () => {
           return 0;
         };
         serveRemoteCommand(incoming, socket, head, options, run, systemClock);
-      } else servePortForward(incoming, socket, head, () => Promise.resolve(new PassThrough()));
+      } else servePortForward(incoming, socket, head, () => Promise.resolve(new PassThrough()), systemClock);
     });
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');

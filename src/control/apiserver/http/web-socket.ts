@@ -6,7 +6,7 @@ import { EventEmitter } from 'node:events';
 import { STATUS_CODES, type OutgoingHttpHeaders } from 'node:http';
 import { Writable, type Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
-import { webSockets } from '../../../base/web-sockets.js';
+import { answerPings, webSockets } from '../../../base/web-sockets.js';
 import { unauthorized } from '../../../api/errors.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
 
@@ -91,12 +91,18 @@ export class WebSocketResponse extends EventEmitter implements ApiResponse {
     const { request, socket, head } = this;
     const protocol = protocolsOf(request).find((one) => !one.startsWith(BEARER));
     this.protocol = protocol;
-    const options = { noServer: true, maxPayload: MAX_MESSAGE, handleProtocols: () => protocol ?? false };
+    const options = {
+      noServer: true,
+      autoPong: false,
+      maxPayload: MAX_MESSAGE,
+      handleProtocols: () => protocol ?? false,
+    };
     // Refuses by itself what is no proper handshake, and then closes the connection.
     new (webSockets().WebSocketServer)(options).handleUpgrade(request as never, socket, head, (client) => {
       this.client = client;
       client.on('error', () => client.terminate());
       client.on('message', () => undefined);
+      answerPings(client);
       // Upstream begins a log so, for clients that wait for something.
       if (!this.isJson) client.send('', { binary: protocol !== BASE64 });
     });

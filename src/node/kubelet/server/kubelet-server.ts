@@ -13,6 +13,7 @@ import { parseRequestTarget } from '../../../base/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
 import { followRenewals } from '../../../base/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
+import { Ledger, overBudgetText, type Budget } from '../../../api/namespace-budget.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
 import { serveRemoteCommand } from '../streaming/remote-command.js';
@@ -23,6 +24,8 @@ import { sendNodeView, type NodeViewDeps } from './node-views.js';
 import { EVERYTHING, visibilityFor, visiblePods, visibleSummary, type ReadOnlyOptions } from './read-only-view.js';
 import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
+
+const STREAM_BUDGET: Budget = { name: 'exec, attach and port-forward connections to this node', limit: 1_000 };
 
 export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root' | 'volumeUse'> {
   readonly log: Logger;
@@ -90,6 +93,7 @@ export class KubeletServer implements Service {
   private readonly servers: Server[] = [];
   private summary: StatsSummary | undefined;
   private readonly sockets = new Set<Duplex>();
+  private readonly streams = new Ledger(STREAM_BUDGET);
   /** Authorized requests that an extra handler has taken. */
   private readonly transfers = new WeakSet<IncomingMessage>();
   private stopRenewals: () => void = () => undefined;
@@ -247,6 +251,12 @@ export class KubeletServer implements Service {
       .map(decodeURIComponent);
     const found = this.deps.pods.find(namespace, name);
     if (!found) return refuse(socket, '404 Not Found', `pod does not exist`);
+    // The close of a socket that is gone would never be heard of.
+    if (socket.destroyed) return undefined;
+    if (!this.streams.charge(namespace, 1)) {
+      return refuse(socket, '429 Too Many Requests', `the connection is refused: ${overBudgetText(STREAM_BUDGET)}`);
+    }
+    socket.once('close', () => this.streams.refund(namespace, 1));
     if (kind === 'portForward') return this.portForward(request, socket, head, found.observed);
     if (kind !== 'exec' && kind !== 'attach') return refuse(socket, '404 Not Found', 'not found');
     // `/exec/{namespace}/{pod}/{uid}/{container}` is known too.
@@ -256,7 +266,13 @@ export class KubeletServer implements Service {
   private portForward(request: IncomingMessage, socket: Duplex, head: Buffer, observed: Observed): void {
     const sandbox = newestSandbox(observed);
     if (!sandbox || sandbox.state !== 'ready') return refuse(socket, '500 Internal Server Error', 'pod is not running');
-    return servePortForward(request, socket, head, (port) => this.deps.runtime.portForward(sandbox.id, port));
+    return servePortForward(
+      request,
+      socket,
+      head,
+      (port) => this.deps.runtime.portForward(sandbox.id, port),
+      this.deps.clock,
+    );
   }
 
   private command(

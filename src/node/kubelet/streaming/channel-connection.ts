@@ -5,12 +5,13 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { RawData, WebSocket } from 'ws';
-import { webSockets } from '../../../base/web-sockets.js';
+import { ownBytes } from '../../../base/own-bytes.js';
+import { answerPings, webSockets } from '../../../base/web-sockets.js';
 
 /** Bytes that may wait for the client before whoever sends is asked to wait. */
 const OUTPUT_BUFFER = 256 * 1024;
 /** Bytes of one message: what upstream's servers take. */
-const MAX_MESSAGE = 32 * 1024 * 1024;
+export const MAX_MESSAGE = 32 * 1024 * 1024;
 /**
  * How long a client may take to read what is still under way when its connection is closed, in milliseconds. It costs a socket, and
  * a client that is gone ends it at once.
@@ -37,6 +38,7 @@ export class ChannelConnection {
     private readonly text: boolean,
   ) {
     client.on('error', () => client.terminate());
+    answerPings(client);
   }
 
   /** Resolves when there is room for more, or when nobody is left to take it. */
@@ -65,8 +67,12 @@ export class ChannelConnection {
 
   /** Gives what the client sent to a reader; the client has to wait when that one does. */
   pass(data: Buffer, to: Duplex): void {
-    if (to.destroyed || to.writableEnded || to.write(data)) return;
+    // Empty writes would be queued without ever filling the buffer.
+    if (data.length === 0 || to.destroyed || to.writableEnded) return;
+    const wasFull = to.writableNeedDrain;
+    if (to.write(ownBytes(data))) return;
     this.client.pause();
+    if (wasFull) return;
     const goOn = () => {
       to.off('drain', goOn).off('close', goOn);
       this.client.resume();
@@ -99,6 +105,7 @@ export function acceptChannels(
   }
   const options = {
     noServer: true,
+    autoPong: false,
     maxPayload: MAX_MESSAGE,
     closeTimeout: FAREWELL_MS,
     handleProtocols: () => chosen?.name ?? false,

@@ -4,29 +4,38 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { webSockets } from '../../../base/web-sockets.js';
+import type { Cancel, Clock } from '../../../base/clock.js';
+import { answerPings, webSockets } from '../../../base/web-sockets.js';
 import { errorText } from '../../../base/log.js';
 import { servePortChannels, speaksPortChannels, type ConnectPort } from './port-forward-channels.js';
-import { askedProtocols, FAREWELL_MS, refuseUpgrade } from './channel-connection.js';
+import { askedProtocols, FAREWELL_MS, MAX_MESSAGE, refuseUpgrade } from './channel-connection.js';
 import { acceptSpdy, isWebSocket, spdyProtocol } from './remote-command.js';
-import { serveSpdy } from './spdy/session.js';
+import { MAX_STREAMS, serveSpdy } from './spdy/session.js';
 import type { SpdyStream } from './spdy/stream.js';
 
 const PROTOCOL = 'portforward.k8s.io';
 const TUNNEL = `SPDY/3.1+${PROTOCOL}`;
+/** How long a stream waits for the other one of its pair: the kubelet's stream creation timeout. */
+export const PARTNER_WAIT_MS = 30_000;
 
-export function servePortForward(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort): void {
+export function servePortForward(
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+  connect: ConnectPort,
+  clock: Clock,
+): void {
   if (isWebSocket(request)) {
-    serveTunnel(request, socket, head, connect);
+    serveTunnel(request, socket, head, connect, clock);
     return;
   }
   acceptSpdy(socket, spdyProtocol(request, [PROTOCOL]) ?? PROTOCOL);
   if (head.length > 0) socket.unshift(head);
-  servePairs(socket, connect);
+  servePairs(socket, connect, clock);
 }
 
 /** `ws` refuses the slash in the protocol's name, so the header is kept from it and answered by hand. */
-function serveTunnel(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort): void {
+function serveTunnel(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort, clock: Clock): void {
   const asked = askedProtocols(request);
   if (!asked.includes(TUNNEL)) {
     if (speaksPortChannels(asked)) servePortChannels(request, socket, head, connect);
@@ -34,33 +43,66 @@ function serveTunnel(request: IncomingMessage, socket: Duplex, head: Buffer, con
     return;
   }
   delete request.headers['sec-websocket-protocol'];
-  const options = { noServer: true, closeTimeout: FAREWELL_MS };
+  const options = { noServer: true, autoPong: false, maxPayload: MAX_MESSAGE, closeTimeout: FAREWELL_MS };
   const server = new (webSockets().WebSocketServer)(options);
   server.on('headers', (headers) => headers.push(`Sec-WebSocket-Protocol: ${TUNNEL}`));
   server.handleUpgrade(request, socket, head, (client) => {
+    answerPings(client);
     const tunnel = webSockets().createWebSocketStream(client);
     tunnel.on('error', () => client.terminate());
-    servePairs(tunnel, connect);
+    servePairs(tunnel, connect, clock);
   });
 }
 
-function servePairs(socket: Duplex, connect: ConnectPort): void {
-  const pairs = new Map<string, { data?: SpdyStream; error?: SpdyStream }>();
-  serveSpdy(
-    socket,
-    (stream) => {
-      const { streamtype, port, requestid } = stream.headers;
-      const key = requestid ?? port ?? '';
-      const pair = pairs.get(key) ?? {};
-      if (streamtype === 'data') pair.data = stream;
-      else pair.error = stream;
-      pairs.set(key, pair);
-      if (!pair.data || !pair.error) return;
-      pairs.delete(key);
-      void forward(Number(port), { data: pair.data, error: pair.error }, connect);
-    },
-    () => pairs.clear(),
-  );
+/** A stream that waits for the other one of its pair. */
+interface Unpaired {
+  readonly stream: SpdyStream;
+  readonly cancel: Cancel;
+}
+
+const isData = ({ headers }: SpdyStream) => headers['streamtype'] === 'data';
+
+function discard(stream: SpdyStream): void {
+  stream.destroy();
+  stream.input.destroy();
+}
+
+/** Only open streams are remembered, so the session's limit of streams bounds everything here. */
+function servePairs(socket: Duplex, connect: ConnectPort, clock: Clock): void {
+  const unpaired = new Map<string, Unpaired>();
+  let dialling = 0;
+  const dial: ConnectPort = async (port) => {
+    // A reset frees a pair's streams at once, but does not end its attempt to connect.
+    if (dialling >= MAX_STREAMS / 2) throw new Error('too many connections are being opened');
+    dialling += 1;
+    try {
+      return await connect(port);
+    } finally {
+      dialling -= 1;
+    }
+  };
+  const wait = (key: string, stream: SpdyStream) => {
+    const cancel = clock.timer(PARTNER_WAIT_MS, () => discard(stream));
+    unpaired.set(key, { stream, cancel });
+    stream.once('close', () => {
+      cancel();
+      if (unpaired.get(key)?.stream === stream) unpaired.delete(key);
+    });
+  };
+  const onStream = (stream: SpdyStream) => {
+    const { port, requestid } = stream.headers;
+    const key = requestid ?? port ?? '';
+    const first = unpaired.get(key);
+    // Clients send nothing on an error stream, and nobody reads it.
+    if (!isData(stream)) stream.input.destroy();
+    if (!first || first.stream.destroyed) return wait(key, stream);
+    if (isData(first.stream) === isData(stream)) return discard(stream);
+    first.cancel();
+    unpaired.delete(key);
+    const [data, error] = isData(stream) ? [stream, first.stream] : [first.stream, stream];
+    return void forward(Number(port), { data, error }, dial);
+  };
+  serveSpdy(socket, onStream, () => undefined);
 }
 
 async function forward(

@@ -22,6 +22,10 @@ import { SpdyStream } from './stream.js';
 export const MAX_STREAMS = 2_048;
 /** Bytes that wait for slow readers, or control frames that wait for the socket, before the socket is no longer read. */
 const MAX_BACKLOG_BYTES = 1 << 20;
+/** What the headers of a connection's open streams may take together. kubectl's take a quarter of it at the limit of streams. */
+const MAX_HEADER_MEMORY = 2 << 20;
+/** What a header counts for, besides its text. */
+const HEADER_COST = 64;
 /** Bytes of data in one frame. */
 const FRAME_BYTES = 32 * 1024;
 /** What a queued control frame counts for: far more memory goes into its write request than into its bytes. */
@@ -50,6 +54,7 @@ class Session implements SpdySession {
   private readonly encoder = new HeaderEncoder();
   private lastStreamId = 0;
   private backlog = 0;
+  private headerMemory = 0;
   private resume: (() => void) | undefined;
   private closed = false;
 
@@ -119,11 +124,19 @@ class Session implements SpdySession {
     this.lastStreamId = id;
     const headers = await this.decoder.decode(payload.subarray(SYN_STREAM_FIELDS));
     if (this.closed) return;
-    if (this.streams.size >= MAX_STREAMS) return this.sendControl(FrameType.reset, words(id, ResetStatus.refused));
+    const memory = Object.entries(headers).reduce(
+      (sum, [name, value = '']) => sum + HEADER_COST + name.length + value.length,
+      0,
+    );
+    if (this.streams.size >= MAX_STREAMS || this.headerMemory + memory > MAX_HEADER_MEMORY) {
+      return this.sendControl(FrameType.reset, words(id, ResetStatus.refused));
+    }
+    this.headerMemory += memory;
     const stream = new SpdyStream(headers, {
       send: (data, last, done) => this.sendData(id, data, last, done),
       onBacklog: (difference) => this.addBacklog(difference),
       onClose: (finished) => {
+        this.headerMemory -= memory;
         if (this.streams.delete(id) && !finished) this.sendControl(FrameType.reset, words(id, ResetStatus.cancel));
       },
     });

@@ -1,5 +1,6 @@
 /** One stream of a SPDY session. Writing sends to the client; `input` is what the client sends. */
 import { Readable, Writable } from 'node:stream';
+import { ownBytes } from '../../../../base/own-bytes.js';
 import type { Headers } from '../../../../base/spdy/headers.js';
 
 /** What a stream needs from its session. */
@@ -37,7 +38,7 @@ export class SpdyStream extends Writable {
   /** For the session: data from the client. */
   receive(data: Buffer, fin: boolean): void {
     if (this.inputEnded) return;
-    if (data.length > 0 && !this.input.destroyed && !this.input.push(data)) {
+    if (data.length > 0 && !this.input.destroyed && !this.input.push(ownBytes(data))) {
       this.backlog += data.length;
       this.link.onBacklog(data.length);
     }

@@ -49,7 +49,8 @@ describe('streaming to a client that reads slowly', () => {
     const port = await listen(
       createServer().on('upgrade', (incoming: IncomingMessage, socket: Duplex, head: Buffer) => {
         if (incoming.url === '/exec') serveRemoteCommand(incoming, socket, head, streams, command, systemClock);
-        else servePortForward(incoming, socket, head, () => Promise.resolve(connect(program, '127.0.0.1')));
+        else
+          servePortForward(incoming, socket, head, () => Promise.resolve(connect(program, '127.0.0.1')), systemClock);
       }),
     );
     const goesOn = new Promise<void>((resolve) => (release = resolve));

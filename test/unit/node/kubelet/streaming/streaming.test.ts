@@ -46,11 +46,17 @@ describe('streaming', () => {
       else if (incoming.url === '/exec-true') {
         serveRemoteCommand(incoming, socket, head, OPTIONS, () => Promise.resolve(0), systemClock);
       } else {
-        servePortForward(incoming, socket, head, (port) => {
-          if (port === 82) return Promise.resolve(closingAtFirstByte());
-          if (port !== 80) return Promise.reject(new Error('refused'));
-          return Promise.resolve(new PassThrough());
-        });
+        servePortForward(
+          incoming,
+          socket,
+          head,
+          (port) => {
+            if (port === 82) return Promise.resolve(closingAtFirstByte());
+            if (port !== 80) return Promise.reject(new Error('refused'));
+            return Promise.resolve(new PassThrough());
+          },
+          systemClock,
+        );
       }
     });
     server.listen(0, '127.0.0.1');
