@@ -21,6 +21,8 @@ export interface WorkItem {
   readonly key: string;
   /** Undefined for work that is not about one object. Such work can only be paused for a while. */
   readonly subject: Subject | undefined;
+  /** For work whose result is withdrawn while it is skipped, as a Service's rules are: another peer's suspicion is not enough for that. */
+  readonly ignoresSuspicion?: boolean;
 }
 
 export interface Supervisor {

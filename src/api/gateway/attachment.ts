@@ -1,6 +1,8 @@
 /**
  * Which routes are attached to which listeners, under which host names: once for those who write statuses and those who serve. Pure.
  */
+import { groupBy } from '../../base/group-by.js';
+import { compareAge, Ledger, namespaceOf, OVER_BUDGET, overBudgetText } from '../namespace-budget.js';
 import { keyOf } from '../object.js';
 import { labelMatcher } from '../selectors/label.js';
 import type {
@@ -15,9 +17,10 @@ import type {
   RouteFilter,
   TLSRoute,
 } from '../types/gateway-v1.js';
+import { hasParent, parentsAmong, routeCost, ROUTING_BUDGET } from './cost.js';
 import { closest, commonHosts } from './hostnames.js';
 import { isUsable, viewListeners, type ListenerRules, type ListenerView, type RouteKindName } from './listeners.js';
-import { GATEWAY_GROUP, resolve, type Resolution } from './references.js';
+import { resolve, type Resolution } from './references.js';
 import { unsupported } from './unsupported.js';
 import type { KindedRoute } from './kinded-route.js';
 
@@ -54,27 +57,37 @@ export interface Attachments {
 }
 
 const OK: Resolution = { ok: true };
+const LEFT_OUT: Resolution = { ok: false, reason: OVER_BUDGET, message: overBudgetText(ROUTING_BUDGET) };
 
-export function attach(objects: GatewayObjects): Attachments {
+/** Those of our classes that are not being deleted. */
+export function ourGateways({ classes, gateways }: Pick<GatewayObjects, 'classes' | 'gateways'>): Gateway[] {
   const ours = new Set(
-    objects.classes
-      .filter(({ spec }) => spec.controllerName === GATEWAY_CONTROLLER)
-      .map(({ metadata }) => metadata.name ?? ''),
+    classes.filter(({ spec }) => spec.controllerName === GATEWAY_CONTROLLER).map(({ metadata }) => metadata.name ?? ''),
   );
-  const gateways = objects.gateways.filter(
+  return gateways.filter(
     ({ metadata, spec }) => ours.has(spec.gatewayClassName) && metadata.deletionTimestamp === undefined,
   );
+}
+
+export function attach(objects: GatewayObjects): Attachments {
+  const gateways = ourGateways(objects);
   const listeners = viewListeners(gateways, objects);
   const attached = new Map(listeners.map((one) => [one, [] as AttachedRoute[]]));
   const parents = new Map<AnyRoute, ParentView[]>();
-  for (const kinded of routesOf(objects)) {
+  const parentOf = parentsAmong(gateways);
+  const listenersOf = groupBy(listeners, ({ gateway }) => gateway);
+  const ledger = new Ledger(ROUTING_BUDGET);
+  for (const kinded of routesOf(objects).sort((a, b) => compareAge(a.route, b.route))) {
     const { kind, route } = kinded;
+    if (!hasParent(route, parentOf)) continue;
+    const fits = ledger.charge(namespaceOf(route), routeCost(route, parentOf));
     const resolved = backendsOf(kinded, objects);
     const problem = unsupported(kinded);
     const views = (route.spec.parentRefs ?? []).flatMap((parentRef): ParentView[] => {
-      const gateway = gateways.find((one) => isParent(parentRef, route, one));
+      const gateway = parentOf(parentRef, route);
       if (!gateway) return [];
-      const own = listeners.filter((one) => one.gateway === gateway);
+      if (!fits) return [{ parentRef, accepted: LEFT_OUT, resolved }];
+      const own = listenersOf.get(gateway) ?? [];
       const found = placesOf(kind, route, parentRef, own, objects);
       if (!Array.isArray(found)) return [{ parentRef, accepted: found, resolved }];
       if (problem !== undefined) {
@@ -95,15 +108,6 @@ function routesOf({ httpRoutes, grpcRoutes, tlsRoutes }: GatewayObjects): Kinded
     ...tlsRoutes.map((route) => ({ kind: 'TLSRoute' as const, route })),
   ];
   return all.filter(({ route }) => route.metadata.deletionTimestamp === undefined);
-}
-
-function isParent({ group, kind, name, namespace }: ParentReference, route: AnyRoute, gateway: Gateway): boolean {
-  return (
-    (group ?? GATEWAY_GROUP) === GATEWAY_GROUP &&
-    (kind ?? 'Gateway') === 'Gateway' &&
-    name === gateway.metadata.name &&
-    (namespace ?? route.metadata.namespace) === gateway.metadata.namespace
-  );
 }
 
 interface Place {

@@ -18,7 +18,7 @@ const FIRST_SUSPENSION_MS = 10 * 60_000;
 
 const COLLECTOR_FINALIZERS = new Set(['foregroundDeletion', 'orphan']);
 
-/** Work that is skipped until a time, because no change of one object could end it. */
+/** Work that is skipped until a time, because it has failed on several objects, or on none in particular. */
 export interface Suspension {
   readonly components: ReadonlySet<string>;
   /** Undefined: only the work under the record's key. */
@@ -85,7 +85,7 @@ export class QuarantineRules {
     this.suspended = suspensionsOf(records.filter((record) => record.state !== 'suspected' && isRecent(record, nowMs)));
   }
 
-  skips({ component, key, subject }: WorkItem, nowMs: number): boolean {
+  skips({ component, key, subject, ignoresSuspicion }: WorkItem, nowMs: number): boolean {
     const namespace = subject?.object.metadata.namespace;
     const isSuspended = this.suspensions(nowMs).some(
       (one) =>
@@ -93,7 +93,10 @@ export class QuarantineRules {
         (one.namespace === undefined ? !subject && one.record.key === key : one.namespace === namespace),
     );
     if (isSuspended) return true;
-    const applies = (record: QuarantineRecord) => record.component === component && !hasExpired(record, nowMs);
+    const applies = (record: QuarantineRecord) =>
+      record.component === component &&
+      !hasExpired(record, nowMs) &&
+      !(ignoresSuspicion && record.state === 'suspected');
     const own = (this.byItem.get(subject?.object.metadata.uid ?? key) ?? []).filter(applies);
     if (!subject) return own.some(({ state }) => state === 'suspected');
     // The kubelet still has a deleted pod to clean up.
@@ -162,6 +165,8 @@ function suspensionsOf(records: readonly QuarantineRecord[]): Suspension[] {
     const incidents = incidentsOf(group);
     const beyond = incidents - (record.object ? NAMESPACE_INCIDENTS : 1);
     if (beyond < 0) return [];
+    // Deleting the causes ends the first suspension. It ends no later one, or a loop of create and delete could restart agents at will.
+    if (beyond === 0 && !group.some(({ state }) => state === 'quarantined') && record.state === 'deleted') return [];
     const untilMs = record.sinceMs + Math.min(FIRST_SUSPENSION_MS * 2 ** beyond, HISTORY_MS);
     const components = new Set(group.map(({ component }) => component));
     return [{ components, namespace: record.object?.namespace, incidents, untilMs, record }];

@@ -1,5 +1,6 @@
 /** One inter-pod affinity term, compiled: which pods it means and in which topology. */
 import type { PodAffinityTerm } from '../../api/types/core-v1.js';
+import { termSize } from './cost.js';
 import { compileLabelSelector, narrowSelector, type LabelMap } from './selectors.js';
 
 /** What a term looks at in the other pod. */
@@ -16,8 +17,13 @@ export interface AffinityTerm {
   readonly topologyKey: string;
   /** The only namespace that can match, when there is only one. */
   readonly namespace: string | undefined;
+  /** In units of the namespace's budget; equal for equal keys. */
+  readonly cost: number;
   matches(pod: SelectablePod, namespaceLabels: NamespaceLabels): boolean;
 }
+
+/** A term that may mean pods of other namespaces counts for so many: their decisions have to look at it. */
+const REACHING_WEIGHT = 2;
 
 /** `owner` is the pod that carries the term: its namespace is the default, its labels feed `matchLabelKeys`. */
 export function compileAffinityTerm(term: PodAffinityTerm, owner: SelectablePod): AffinityTerm {
@@ -28,7 +34,14 @@ export function compileAffinityTerm(term: PodAffinityTerm, owner: SelectablePod)
   const namespaces = new Set(explicit.length === 0 && !term.namespaceSelector ? [owner.namespace] : explicit);
   const byLabels = term.namespaceSelector ? compileLabelSelector(term.namespaceSelector) : undefined;
   const single = !byLabels && namespaces.size === 1 ? [...namespaces][0] : undefined;
+  const size = termSize({
+    topologyKey: term.topologyKey,
+    namespaces: [...namespaces],
+    ...(selector && { labelSelector: selector }),
+    ...(term.namespaceSelector && { namespaceSelector: term.namespaceSelector }),
+  });
   return {
+    cost: size * (single === owner.namespace ? 1 : REACHING_WEIGHT),
     key: JSON.stringify([term.topologyKey, [...namespaces].sort(), term.namespaceSelector ?? null, selector ?? null]),
     topologyKey: term.topologyKey,
     namespace: single,

@@ -5,26 +5,14 @@
  */
 import { sameJson } from '../../base/same-json.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
-import type { AffinityTerm, NamespaceLabels } from './affinity-term.js';
+import type { NamespaceLabels } from './affinity-term.js';
+import { CarriedTerms, type CarriedTermsHooks } from './carried-terms.js';
 import { NodeInfo } from './node-info.js';
 import { Nominations } from './nominations.js';
 import { PodCounter } from './pod-counter.js';
 import { normalImage, type PodInfo } from './pod-info.js';
+import { ALL_NAMESPACES, SelectorCounters } from './selector-counters.js';
 import type { LabelMap } from './selectors.js';
-
-/** A term carried by pods that are placed already, with where they are. */
-export interface CarriedTerm {
-  readonly term: AffinityTerm;
-  /** 0: required anti-affinity. Otherwise the weight of a preference (required affinity weighs 1). */
-  readonly weight: number;
-  readonly carriers: PodCounter;
-}
-
-interface SelectorCounter {
-  readonly matches: (pod: PodInfo) => boolean;
-  readonly terminating: boolean;
-  readonly counter: PodCounter;
-}
 
 interface Placed {
   readonly info: PodInfo;
@@ -32,8 +20,9 @@ interface Placed {
 }
 
 export interface ClusterStateOptions {
-  /** Most selectors whose counts are kept; the least recently asked for is dropped (and counted anew when needed). */
+  /** Most small selectors whose counts are kept; one that is dropped is counted anew when needed. */
   readonly maxSelectorCounters?: number;
+  readonly hooks?: CarriedTermsHooks;
 }
 
 const EMPTY: LabelMap = Object.freeze({});
@@ -62,14 +51,14 @@ export class ClusterState {
   /** How many placed pods have each priority. */
   private readonly priorities = new Map<number, number>();
   private readonly owners = new Map<string, PodCounter>();
-  private readonly selectors = new Map<string, Map<string, SelectorCounter>>();
-  private selectorOrder = new Map<string, string>();
-  private readonly terms = new Map<string, CarriedTerm>();
+  private readonly selectors: SelectorCounters;
   private readonly namespaces = new Map<string, LabelMap>();
-  private readonly maxSelectorCounters: number;
+  /** Terms of placed pods that look at the incoming ones. */
+  readonly terms: CarriedTerms;
 
   constructor(options: ClusterStateOptions = {}) {
-    this.maxSelectorCounters = options.maxSelectorCounters ?? 2048;
+    this.selectors = new SelectorCounters(options.maxSelectorCounters ?? 2048);
+    this.terms = new CarriedTerms(options.hooks);
   }
 
   readonly namespaceLabels: NamespaceLabels = (namespace) => this.namespaces.get(namespace) ?? EMPTY;
@@ -170,7 +159,7 @@ export class ClusterState {
     else this.namespaces.delete(name);
     // Counters may depend on namespace labels; they are rebuilt when asked for again.
     const changed = !sameJson(before, labels);
-    if (changed) this.dropSelectors();
+    if (changed) this.selectors.clear();
     return changed;
   }
 
@@ -179,53 +168,29 @@ export class ClusterState {
     return this.owners.get(uid) ?? NO_COUNTS;
   }
 
-  /** Terms of placed pods that look at the incoming ones. */
-  carriedTerms(): Iterable<CarriedTerm> {
-    return this.terms.values();
-  }
-
   /**
    * Where the pods are that `matches` accepts, among those of `namespace` (of all when undefined). `key` names the
    * predicate: equal keys must mean equal predicates. Pods being deleted count only when `terminating` is asked for:
-   * upstream spreads without them, but keeps pods together with, and apart from, those too.
+   * upstream spreads without them, but keeps pods together with, and apart from, those too. `asker` is the namespace of the
+   * pod that wants to know.
    */
   matching(
     namespace: string | undefined,
     key: string,
     matches: (pod: PodInfo) => boolean,
     terminating = false,
+    asker = namespace ?? ALL_NAMESPACES,
   ): PodCounter {
-    const scope = namespace ?? '*';
-    const id = `${scope}\n${key}`;
-    const present = this.selectors.get(scope)?.get(key);
-    this.selectorOrder.delete(id);
-    this.selectorOrder.set(id, key);
-    if (present) return present.counter;
+    const scope = namespace ?? ALL_NAMESPACES;
+    const present = this.selectors.get(scope, key);
+    if (present) return present;
     const made = { matches, terminating, counter: new PodCounter() };
     const pods = namespace === undefined ? this.placed : this.placedByNamespace.get(namespace);
     for (const { info, node } of pods?.values() ?? []) {
       if ((terminating || !info.terminating) && matches(info)) made.counter.add(node, 1);
     }
-    bucket(this.selectors, scope).set(key, made);
-    this.evictSelectors();
+    this.selectors.put(asker, scope, key, made);
     return made.counter;
-  }
-
-  private evictSelectors(): void {
-    if (this.selectorOrder.size <= this.maxSelectorCounters) return;
-    for (const [id, key] of this.selectorOrder) {
-      const scope = id.slice(0, id.indexOf('\n'));
-      this.selectorOrder.delete(id);
-      const scoped = this.selectors.get(scope);
-      scoped?.delete(key);
-      if (scoped?.size === 0) this.selectors.delete(scope);
-      return;
-    }
-  }
-
-  private dropSelectors(): void {
-    this.selectors.clear();
-    this.selectorOrder = new Map();
   }
 
   /** Whether any placed pod has a lower priority than this. */
@@ -238,28 +203,17 @@ export class ClusterState {
     const alike = (this.priorities.get(info.priority) ?? 0) + by;
     if (alike === 0) this.priorities.delete(info.priority);
     else this.priorities.set(info.priority, alike);
-    for (const term of info.antiAffinity) this.countTerm(term, 0, node, by);
-    for (const term of info.affinity) this.countTerm(term, 1, node, by);
-    for (const { term, weight } of info.preferredPods) this.countTerm(term, weight, node, by);
+    if (by > 0) this.terms.add(info, node);
+    else this.terms.remove(info);
     if (info.ownerUid && !info.terminating) {
       let counter = this.owners.get(info.ownerUid);
       if (!counter) this.owners.set(info.ownerUid, (counter = new PodCounter()));
       counter.add(node, by);
       if (counter.empty) this.owners.delete(info.ownerUid);
     }
-    for (const scope of [info.namespace, '*']) {
-      for (const { matches, terminating, counter } of this.selectors.get(scope)?.values() ?? []) {
-        if ((terminating || !info.terminating) && matches(info)) counter.add(node, by);
-      }
+    for (const { matches, terminating, counter } of this.selectors.concerning(info.namespace)) {
+      if ((terminating || !info.terminating) && matches(info)) counter.add(node, by);
     }
-  }
-
-  private countTerm(term: AffinityTerm, weight: number, node: NodeInfo, by: 1 | -1): void {
-    const key = `${weight}${term.key}`;
-    let carried = this.terms.get(key);
-    if (!carried) this.terms.set(key, (carried = { term, weight, carriers: new PodCounter() }));
-    carried.carriers.add(node, by);
-    if (carried.carriers.empty) this.terms.delete(key);
   }
 
   private countImages(info: NodeInfo, by: 1 | -1): void {

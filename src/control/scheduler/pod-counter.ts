@@ -53,6 +53,19 @@ export class PodCounter {
   }
 }
 
+/** Adds weighted counts by domain to the sums of their topology key. */
+export function addCounts(
+  sums: Map<string, Map<string, number>>,
+  topologyKey: string,
+  counts: ReadonlyMap<string, number>,
+  weight: number,
+): void {
+  if (counts.size === 0) return;
+  const values = sums.get(topologyKey) ?? new Map<string, number>();
+  sums.set(topologyKey, values);
+  for (const [value, count] of counts) bump(values, value, count * weight);
+}
+
 function bump(values: Map<string, number>, value: string | undefined, by: number): void {
   if (value === undefined) return;
   const count = (values.get(value) ?? 0) + by;

@@ -3,6 +3,7 @@ import type { Pod, Toleration, TopologySpreadConstraint } from '../../api/types/
 import { controllerOf, keyOf } from '../../api/object.js';
 import { heldSpec, isResizeInfeasible } from '../../api/quota/held-resources.js';
 import { compileAffinityTerm, type AffinityTerm } from './affinity-term.js';
+import { MAX_RULES_SIZE, rulesSize } from './cost.js';
 import { podRequests, type Resources } from './resources.js';
 import {
   compileLabelSelector,
@@ -47,6 +48,8 @@ export interface PodInfo {
   /** Uid of the controlling owner, or the empty string. */
   readonly ownerUid: string;
   readonly terminating: boolean;
+  /** Its scheduling rules are too large to be compiled, and are absent here. Such a pod must not be placed. */
+  readonly oversized: boolean;
   readonly requests: Resources;
   readonly hostPorts: readonly HostPort[];
   readonly tolerations: readonly Toleration[];
@@ -148,9 +151,12 @@ export function podInfoOf(pod: Pod): PodInfo {
   const namespace = pod.metadata.namespace ?? '';
   const labels = pod.metadata.labels ?? {};
   const images = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
+  const oversized = rulesSize(pod) > MAX_RULES_SIZE;
+  const ruled: Pod = oversized ? { metadata: pod.metadata } : pod;
   return {
     key: keyOf(pod),
     pod,
+    oversized,
     namespace,
     labels,
     priority: pod.spec?.priority ?? 0,
@@ -158,10 +164,10 @@ export function podInfoOf(pod: Pod): PodInfo {
     terminating: pod.metadata.deletionTimestamp !== undefined,
     requests: podRequests(countedSpec(pod)),
     hostPorts: hostPortsOf(pod),
-    tolerations: pod.spec?.tolerations ?? NONE,
-    ...nodeRules(pod),
-    ...podRules(pod, { namespace, labels }),
-    spread: spreadOf(pod, labels),
+    tolerations: ruled.spec?.tolerations ?? NONE,
+    ...nodeRules(ruled),
+    ...podRules(ruled, { namespace, labels }),
+    spread: spreadOf(ruled, labels),
     images: images.flatMap(({ image }) => (image ? [normalImage(image)] : [])),
   };
 }

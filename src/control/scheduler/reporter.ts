@@ -12,6 +12,7 @@ import { rfc3339, rfc3339Micro, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
+import { OVER_BUDGET } from '../../api/namespace-budget.js';
 import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
 import { isNamespaceTerminating, isNotFound } from '../../api/errors.js';
@@ -82,6 +83,13 @@ export class Reporter {
       await this.setCondition(pod, message);
     });
     if (!accepted) this.conditions.delete(uid);
+  }
+
+  /** Other pods are placed without regard to this placed pod's inter-pod affinity. */
+  termsIgnored(pod: Pod, why: string): void {
+    const message = `other pods are scheduled without regard to this pod's affinity terms: ${why}`;
+    const event = this.event(pod, 'Warning', OVER_BUDGET, message, 'Scheduling');
+    this.enqueue(() => this.create(event));
   }
 
   /** The pod is ended on the node for another of higher priority. */

@@ -20,10 +20,12 @@ import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
 import { NAMESPACES, NETWORKPOLICIES, NODES, PODDISRUPTIONBUDGETS, PODS, SERVICES } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
+import { SharedWork } from '../../client/shared-work.js';
 import { unsupervised, type Supervisor } from '../../client/supervisor.js';
 import { ClusterState } from './cluster-state.js';
 import { DynamicResources } from './devices/dynamic-resources.js';
 import { filtersWith } from './filters/default-filters.js';
+import { podAffinity } from './filters/pod-affinity.js';
 import { reachable } from './filters/reachable.js';
 import { volumeBinding } from './filters/volume-binding.js';
 import { volumeLimits } from './filters/volume-limits.js';
@@ -63,7 +65,7 @@ export function createScheduler(deps: SchedulerDeps, options: SchedulerOptions =
 
 class Scheduler implements Service {
   readonly name = 'scheduler';
-  private readonly state = new ClusterState();
+  private readonly state: ClusterState;
   private readonly queue: SchedulingQueue;
   private readonly placer: Placer;
   private readonly reporter: Reporter;
@@ -92,6 +94,14 @@ class Scheduler implements Service {
     private readonly options: Required<SchedulerOptions>,
   ) {
     const { metrics } = deps;
+    const affinity = new SharedWork(deps, 'affinity');
+    this.state = new ClusterState({
+      hooks: {
+        charge: (object, work) => affinity.runSync({ resource: PODS, object }, work),
+        isQuarantined: (object) => affinity.isQuarantined({ resource: PODS, object }),
+        onIgnored: (pod, why) => this.reporter.termsIgnored(pod, why),
+      },
+    });
     this.informers = {
       pods: new Informer<Pod>(deps, PODS),
       nodes: new Informer<Node>(deps, NODES, { indexes: UNUSUAL_NODES }),
@@ -201,6 +211,7 @@ class Scheduler implements Service {
     await Promise.race([Promise.all(this.watched().map(({ synced }) => synced)), stopped]);
     while (!signal.aborted) {
       this.queue.settle();
+      this.state.terms.settle();
       const more = this.turn();
       this.metrics.pending(this.queue.size - this.queue.refusedCount, this.queue.refusedCount);
       try {
@@ -251,6 +262,14 @@ class Scheduler implements Service {
     const { clock } = this.deps;
     const { info } = entry;
     const began = clock.monotonicMs();
+    const refusal = this.state.terms.refusalOf(info);
+    if (refusal !== undefined) {
+      this.metrics.decided('unschedulable', 0);
+      this.reporter.failed(info.pod, `0/${this.state.nodes.length} nodes are available: ${refusal}.`, true);
+      // Only a pod that goes can make room in the budget, and nothing helps a pod that is too large by itself.
+      this.queue.refuse(entry, new Set([info.oversized ? 'PodSize' : podAffinity.name]));
+      return;
+    }
     this.devices.begin(info);
     const placement = this.placer.place(info);
     this.metrics.decided(placement.ok ? 'scheduled' : 'unschedulable', (clock.monotonicMs() - began) / 1000);
@@ -354,7 +373,7 @@ class Scheduler implements Service {
     for (const { spec } of this.informers.services.byIndex('namespace', pod.namespace)) {
       const selector = Object.entries(spec?.selector ?? {});
       if (selector.length === 0 || !selector.every(([key, value]) => pod.labels[key] === value)) continue;
-      merged = { ...merged, ...spec?.selector };
+      Object.assign((merged ??= {}), spec?.selector);
     }
     return merged;
   }

@@ -230,6 +230,9 @@ const APPLY: Readonly<Record<string, Apply>> = {
   'proxy-redirect-from': (_, value) => (value === 'off' ? undefined : 'can only be "off"'),
 };
 
+export const asksForAccessControl = (annotations: Annotations): boolean =>
+  [...annotations.keys()].some((name) => PROTECTING.has(name));
+
 export function readOptions(annotations: Annotations, context: AnnotationContext): ReadOptions {
   const options: Mutable<RouteOptions> = {};
   const problems: string[] = [];

@@ -1,5 +1,7 @@
 /** Makes HAProxy serve a routing table: at run time where it can, otherwise by a reload, and without the objects that are rejected. */
+import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { atOnce, paced } from '../../base/steps.js';
 import type { Services } from './backends.js';
 import { render, type Configuration, type ProxyState } from './configuration.js';
 import type { Haproxy } from './haproxy.js';
@@ -12,6 +14,8 @@ export interface ApplierDeps {
   readonly haproxy: Pick<Haproxy, 'hasLua' | 'check' | 'load' | 'update'>;
   readonly services: Services;
   readonly log: Logger;
+  /** With it, rendering pauses for the event loop. */
+  readonly clock?: Clock;
 }
 
 export class Applier {
@@ -59,8 +63,9 @@ export class Applier {
   }
 
   private async render(table: RoutingTable): Promise<Configuration> {
-    const { haproxy, services } = this.deps;
-    return render(table, services, this.running, { ...this.settings, hasLua: await haproxy.hasLua() });
+    const { haproxy, services, clock } = this.deps;
+    const steps = render(table, services, this.running, { ...this.settings, hasLua: await haproxy.hasLua() });
+    return clock ? paced(clock, steps) : atOnce(steps);
   }
 
   private async updated(wanted: Configuration): Promise<boolean> {

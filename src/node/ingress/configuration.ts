@@ -2,6 +2,7 @@
  * Renders a {@link RoutingTable} as HAProxy's configuration (2.6 and later). Requests are routed by maps, so their cost does not grow with
  * the number of routes; everything else that a route does is in its backend. Pure, except that it reads the Lua scripts.
  */
+import type { Steps } from '../../base/steps.js';
 import { nativeScript } from '../../host/native.js';
 import { Backends, digest, type Section, type Services } from './backends.js';
 import { certificateEntries, listFile, type CertificateEntry } from './certificate-list.js';
@@ -43,17 +44,20 @@ export interface Configuration extends ProxyState {
   readonly rejected: ReadonlyMap<string, string>;
 }
 
-export function render(
+/** It yields now and then, so that the event loop can turn. */
+export function* render(
   table: RoutingTable,
   services: Services,
   running: ProxyState | undefined,
   settings: ProxySettings & { readonly hasLua: boolean },
-): Configuration {
+): Steps<Configuration> {
   const renderer = new Renderer(table, new Backends(services, running?.sections ?? new Map(), settings));
   const { backends, matcher, canaries, rejected } = renderer;
-  renderer.addRoutes();
+  yield* renderer.addRoutes();
   const passthrough = renderer.passthroughMap();
+  yield;
   const matching = matcher.finish();
+  yield;
   const authOwner = backends.scripts.get('forward-auth');
   const base = [
     ...head(settings, backends.scripts),
@@ -117,7 +121,7 @@ class Renderer {
     this.matcher = new Matcher(table.routes);
   }
 
-  addRoutes(): void {
+  *addRoutes(): Steps<void> {
     for (const host of this.table.hosts) this.attempt(host.origin.owner, () => this.matcher.addHost(host));
     for (const route of this.table.routes) {
       const { origin, targets, options, canary } = route;
@@ -127,6 +131,7 @@ class Renderer {
           (canary && this.attempt(canary.origin.owner, () => this.addCanary(route, canary, primary))) ?? primary;
         this.matcher.addRoute(route, conf`${backend}${route.httpsRedirect ? HTTPS_ONLY : EMPTY}`);
       });
+      yield;
     }
   }
 

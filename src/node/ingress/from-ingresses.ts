@@ -2,10 +2,14 @@
  * Translates Ingresses to a {@link RoutingTable}. An invalid part of an Ingress is left out and reported. Conflicts between namespaces
  * are settled afterwards, in host-ownership.ts. Pure.
  */
+import { atOnce } from '../../base/steps.js';
 import { expectsCertificates } from '../../api/gateway/certificate-requests.js';
 import { regexProblem } from '../../api/gateway/regex.js';
+import { INGRESSES } from '../../api/resource.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '../../api/types/networking-v1.js';
+import type { ObjectSteps } from '../../client/shared-work.js';
+import type { Subject } from '../../client/supervisor.js';
 import { ingressAnnotations, isFalse, isTrue, readOptions } from './annotations.js';
 import { usersOf } from './basic-auth.js';
 import { escapeRegex, isHostname } from './emitter.js';
@@ -29,26 +33,53 @@ import type {
 type SecretOf = (namespace: string, name: string) => Secret | undefined;
 
 /** `ingresses` are those of skein's class. */
-export function routesOf(ingresses: readonly Ingress[], secretOf: SecretOf, settings: ForwardAuthPolicy): RoutingTable {
+export const routesOf = (
+  ingresses: readonly Ingress[],
+  secretOf: SecretOf,
+  settings: ForwardAuthPolicy,
+): RoutingTable => atOnce(ingressSteps(ingresses, secretOf, settings));
+
+/** Of the Ingresses in `closed` only the paths are read, and they answer 503. */
+export function* ingressSteps(
+  ingresses: readonly Ingress[],
+  secretOf: SecretOf,
+  settings: ForwardAuthPolicy,
+  closed: ReadonlySet<Ingress> = new Set(),
+): ObjectSteps<RoutingTable> {
   const problems: Problem[] = [];
-  const readers = oldestFirst(ingresses.map((ingress) => new IngressReader(ingress, secretOf, settings, problems)));
+  const readers = oldestFirst(
+    ingresses.map((ingress) => new IngressReader(ingress, secretOf, settings, problems, closed.has(ingress))),
+  );
   const primaries = readers.filter((reader) => !reader.isCanary);
   const routes = new Map<string, Route>();
-  for (const route of primaries.flatMap((reader) => reader.routes())) {
-    if (!routes.has(placeOf(route))) routes.set(placeOf(route), route);
+  for (const reader of primaries) {
+    yield reader.subject;
+    for (const route of reader.routes()) {
+      if (!routes.has(placeOf(route))) routes.set(placeOf(route), reader.isClosed ? { ...route, targets: [] } : route);
+    }
   }
+  yield;
   const hosts = new Set([...routes.values()].map(({ host }) => host));
   for (const route of primaries.flatMap((reader) => reader.wwwRedirects())) {
     if (!hosts.has(route.host)) routes.set(placeOf(route), route);
   }
-  for (const reader of readers) if (reader.isCanary) reader.addCanaries(routes);
+  for (const reader of readers.filter(({ isCanary }) => isCanary)) {
+    yield reader.subject;
+    reader.addCanaries(routes);
+  }
+  const certificates: Certificate[][] = [];
+  for (const reader of readers.filter(({ hasCertificates }) => hasCertificates)) {
+    yield reader.subject;
+    certificates.push(reader.certificates());
+  }
+  yield;
   const ports = [
     { port: settings.httpPort, tls: false },
     { port: settings.httpsPort, tls: true },
   ];
   return {
     routes: [...routes.values()],
-    certificates: readers.flatMap((reader) => reader.certificates()),
+    certificates: certificates.flat(),
     passthroughs: primaries.flatMap((reader) => reader.passthroughs()),
     hosts: [],
     ports: ingresses.length > 0 ? ports : [],
@@ -72,11 +103,20 @@ class IngressReader {
     private readonly secretOf: SecretOf,
     private readonly settings: ForwardAuthPolicy,
     private readonly problems: Problem[],
+    readonly isClosed: boolean,
   ) {
     this.origin = originOf(ingress);
     this.annotations = ingressAnnotations(ingress.metadata.annotations);
     this.ports = [settings.httpPort, settings.httpsPort];
     this.tlsHosts = new Set((ingress.spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts));
+  }
+
+  get subject(): Subject {
+    return { resource: INGRESSES, object: this.ingress };
+  }
+
+  get hasCertificates(): boolean {
+    return !this.isClosed && (this.ingress.spec?.tls?.length ?? 0) > 0;
   }
 
   get isCanary(): boolean {
@@ -130,7 +170,7 @@ class IngressReader {
 
   /** As in ingress-nginx, the backend of the path `/` gets the connections, or else that of the first path. */
   passthroughs(): Passthrough[] {
-    if (!this.has('ssl-passthrough')) return [];
+    if (this.isClosed || !this.has('ssl-passthrough')) return [];
     return (this.ingress.spec?.rules ?? []).flatMap(({ host = '', http }) => {
       const paths = http?.paths ?? [];
       const backend = (paths.find(({ path }) => path === '/') ?? paths[0])?.backend;
@@ -189,6 +229,7 @@ class IngressReader {
   }
 
   private options(): RouteOptions {
+    if (this.isClosed) return { closed: true };
     const context = { ...this.settings, owner: this.origin.owner };
     const { options, problems, unprotected } = readOptions(this.annotations, context);
     if (problems.length > 0) {
@@ -212,7 +253,8 @@ class IngressReader {
     const target = this.targetOf(backend);
     if (!target) return undefined;
     const { rewrite, ...unchanged } = common;
-    const regex = REGEX_MARKS.test(given) && (this.has('use-regex') || rewrite !== undefined);
+    const rewrites = rewrite !== undefined || (this.isClosed && this.annotations.has('rewrite-target'));
+    const regex = REGEX_MARKS.test(given) && (this.has('use-regex') || rewrites);
     const path = regex ? given : decodedPath(given || '/');
     const problem = pathProblem(path, regex);
     if (problem !== undefined) {

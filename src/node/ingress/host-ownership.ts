@@ -5,6 +5,7 @@
  * cannot replace or shadow an older path, answer ACME challenges, add an alias or default backend, pass TLS through, or replace the
  * certificate. Routes of one Gateway count as one party, because the Gateway's `allowedRoutes` admitted them. Pure.
  */
+import type { Steps } from '../../base/steps.js';
 import { literalPrefix } from '../../api/gateway/regex.js';
 import { hasAccessControl, oldestFirst } from './routes.js';
 import type { Certificate, Origin, Problem, Route, RoutingTable } from './routes.js';
@@ -34,15 +35,22 @@ class Owners {
   private readonly oldest = new Map<string, Origin>();
   private readonly restrictions = new Map<string, Origin>();
 
-  constructor(claims: readonly Claim[]) {
+  static *of(claims: readonly Claim[]): Steps<Owners> {
+    const owners = new Owners();
     for (const claim of oldestFirst(claims)) {
-      if (this.isExcluded(claim)) continue;
-      const site = siteOf(claim);
-      const owner = this.oldest.get(site) ?? claim.origin;
-      this.oldest.set(site, owner);
-      const restricts = claim.origin.sharedWith !== undefined && isRelated(owner, claim.origin);
-      if (restricts && !this.restrictions.has(site)) this.restrictions.set(site, claim.origin);
+      owners.add(claim);
+      yield;
     }
+    return owners;
+  }
+
+  private add(claim: Claim): void {
+    if (this.isExcluded(claim)) return;
+    const site = siteOf(claim);
+    const owner = this.oldest.get(site) ?? claim.origin;
+    this.oldest.set(site, owner);
+    const restricts = claim.origin.sharedWith !== undefined && isRelated(owner, claim.origin);
+    if (restricts && !this.restrictions.has(site)) this.restrictions.set(site, claim.origin);
   }
 
   /** Whether the host, or else the closest wildcard above it, belongs to another namespace. */
@@ -64,17 +72,17 @@ class Owners {
   }
 }
 
-export function isolateNamespaces(table: RoutingTable): RoutingTable {
+export function* isolateNamespaces(table: RoutingTable): Steps<RoutingTable> {
   const problems: Problem[] = [...table.problems];
   const claims: Claim[] = [
     ...table.routes.flatMap(({ origin, host, at, ports }) => ports.map((port) => ({ origin, host, at, port }))),
     ...table.hosts,
     ...table.passthroughs,
   ];
-  const owners = new Owners(claims);
+  const owners = yield* Owners.of(claims);
   const hasAddresses = claims.some(({ at }) => at !== undefined);
-  const tlsOwners = hasAddresses ? new Owners(claims.map((claim) => ({ ...claim, at: undefined }))) : owners;
-  const routes = allowedRoutes(table.routes, owners, problems);
+  const tlsOwners = hasAddresses ? yield* Owners.of(claims.map((claim) => ({ ...claim, at: undefined }))) : owners;
+  const routes = yield* allowedRoutes(table.routes, owners, problems);
   const passthroughs = oldestFirst(table.passthroughs).filter((one) => {
     if (!tlsOwners.isForeign(one)) return true;
     const message = `TLS is not passed through for ${one.host}: the host belongs to another namespace`;
@@ -92,10 +100,11 @@ export function isolateNamespaces(table: RoutingTable): RoutingTable {
 }
 
 /** Keeps the order of `routes`, which decides between equal routes of one party. */
-function allowedRoutes(routes: readonly Route[], owners: Owners, problems: Problem[]): Route[] {
+function* allowedRoutes(routes: readonly Route[], owners: Owners, problems: Problem[]): Steps<Route[]> {
   const sites = new Map<string, SitePaths>();
   const allowed = new Map<Route, Route>();
   for (const route of oldestFirst(routes)) {
+    yield;
     const { origin, host, at } = route;
     const ports = route.ports.filter((port) => {
       const claim = { origin, host, at, port };

@@ -11,6 +11,7 @@ import type { Metrics } from '../../base/metrics.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Client } from '../../client/client.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
+import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
 import { Applier } from './applier.js';
 import type { HaproxyDirectories } from './haproxy-process.js';
 import { Haproxy, UnusableHaproxyError } from './haproxy.js';
@@ -20,7 +21,7 @@ import type { ProxySettings } from './settings.js';
 import type { EndpointHosts } from '../proxy/host-endpoints.js';
 import { RoutingSources } from './sources.js';
 
-export interface IngressProxyDeps {
+export interface IngressProxyDeps extends SharedWorkDeps {
   readonly hosts?: EndpointHosts;
   readonly client: Client;
   readonly clock: Clock;
@@ -58,6 +59,7 @@ export class IngressProxy implements Running {
   private readonly controller: Controller;
   private readonly haproxy: Haproxy;
   private readonly applier: Applier;
+  private readonly work: SharedWork;
   private reported = new Set<string>();
   private toldUnusable = new Set<string>();
   /** True until the first sync has shown otherwise: an earlier agent may have left HAProxy running. */
@@ -69,7 +71,11 @@ export class IngressProxy implements Running {
   ) {
     this.haproxy = new Haproxy(deps, options);
     this.sources = new RoutingSources(deps, { ...options, reservedPorts: options.reservedPorts ?? new Set() });
-    this.applier = new Applier({ haproxy: this.haproxy, services: this.sources, log: deps.log }, options);
+    this.applier = new Applier(
+      { haproxy: this.haproxy, services: this.sources, log: deps.log, clock: deps.clock },
+      options,
+    );
+    this.work = new SharedWork(deps, 'ingress');
     this.controller = new Controller(deps, {
       name: 'ingress',
       waitFor: [this.sources],
@@ -97,21 +103,25 @@ export class IngressProxy implements Running {
   }
 
   private async sync(): Promise<ReconcileResult | void> {
-    const wanted = this.sources.table();
+    const { work, sources } = this;
+    const admitted = await work.run(sources.admitted(work.isQuarantined));
+    const wanted = await work.charging(admitted.suspect, () => work.run(sources.table(admitted)));
     if (!wanted) {
       if (this.active) await this.haproxy.stop();
       this.active = false;
       this.applier.reset();
-      return undefined;
+      this.report(admitted.problems);
+      return admitted.problems.length > 0 ? { requeueAfterMs: work.nextPassInMs(RESYNC_MS) } : undefined;
     }
     this.active = true;
     await this.requireHaproxy(wanted);
     const ports = await this.usablePorts(wanted.ports);
-    this.report([...wanted.problems, ...(await this.applier.apply({ ...wanted, ports }))]);
+    const rejected = await work.charging(admitted.suspect, () => this.applier.apply({ ...wanted, ports }));
+    this.report([...admitted.problems, ...wanted.problems, ...rejected]);
     const stopped = await this.haproxy.stopExcessWorkers(this.options.maxOldWorkers);
     if (stopped > 0)
       this.deps.log.warn('too many old HAProxy workers: closed the connections of the least used', { stopped });
-    return { requeueAfterMs: ports.length < wanted.ports.length ? PORT_RETRY_MS : RESYNC_MS };
+    return { requeueAfterMs: work.nextPassInMs(ports.length < wanted.ports.length ? PORT_RETRY_MS : RESYNC_MS) };
   }
 
   /** Only this node knows that its HAProxy is missing or too old, so it records these Events itself. */

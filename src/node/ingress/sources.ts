@@ -2,8 +2,9 @@
 import type { Clock } from '../../base/clock.js';
 import type { Service as Running } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
+import { atOnce, type Steps } from '../../base/steps.js';
 import { GATEWAY_ADDRESSES, ownAddress } from '../../api/gateway/addresses.js';
-import { attach, type GatewayObjects } from '../../api/gateway/attachment.js';
+import { attach, ourGateways, type GatewayObjects } from '../../api/gateway/attachment.js';
 import {
   GATEWAYCLASSES,
   GATEWAYS,
@@ -36,12 +37,14 @@ import type {
 import type { Ingress, IngressClass } from '../../api/types/networking-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
+import type { IsQuarantined, ObjectSteps } from '../../client/shared-work.js';
 import { usableEndpoints } from '../proxy/model.js';
 import { BY_SERVICE, serviceKeyOf } from '../proxy/tracker.js';
+import { admitRouting, type AdmittedRouting } from './cost.js';
 import { canonicalIp } from './emitter.js';
 import type { ForwardAuthPolicy } from './forward-auth-annotations.js';
 import { gatewayRoutes } from './from-gateways.js';
-import { routesOf } from './from-ingresses.js';
+import { ingressSteps } from './from-ingresses.js';
 import { isolateNamespaces } from './host-ownership.js';
 import { applyNamespaceLimits } from './namespace-limits.js';
 import { reachableSlices, type EndpointHosts } from '../proxy/host-endpoints.js';
@@ -144,19 +147,43 @@ export class RoutingSources implements Running {
     await Promise.all(this.all.map((informer) => informer.stop()));
   }
 
-  /** Undefined when nobody wants anything. */
-  table(): RoutingTable | undefined {
+  /** The objects that fit in their namespaces' budgets. */
+  admitted(isQuarantined: IsQuarantined): ObjectSteps<AdmittedRouting> {
+    const { ingresses, gateways, httpRoutes, grpcRoutes, tlsRoutes, slices, secrets } = this.caches;
     const classes = this.caches.classes.list();
-    const ingresses = this.caches.ingresses.list().filter((one) => isServed(one, classes));
-    const listeners = attach(this.gatewayObjects()).listeners;
+    const counts = new Map<string, number>();
+    const countEndpoints = (service: string) => {
+      const count =
+        counts.get(service) ??
+        slices.byIndex(BY_SERVICE, service).reduce((sum, slice) => sum + (slice.endpoints?.length ?? 0), 0);
+      counts.set(service, count);
+      return count;
+    };
+    const objects = {
+      ingresses: ingresses.list().filter((one) => isServed(one, classes)),
+      gateways: ourGateways({ classes: this.caches.gatewayClasses.list(), gateways: gateways.list() }),
+      httpRoutes: httpRoutes.list(),
+      grpcRoutes: grpcRoutes.list(),
+      tlsRoutes: tlsRoutes.list(),
+    };
+    return admitRouting(objects, { countEndpoints, secretOf: (...key) => secrets.get(...key) }, isQuarantined);
+  }
+
+  /** Undefined when nobody wants anything. */
+  *table(admitted: AdmittedRouting): ObjectSteps<RoutingTable | undefined> {
+    const { ingresses, closed } = admitted;
+    const listeners = attach(this.gatewayObjects(admitted)).listeners;
     if (ingresses.length === 0 && listeners.length === 0) return undefined;
+    yield;
     const serviceOf = (namespace: string, name: string) => this.caches.services.get(namespace, name);
     const places = this.caches.places.get(GATEWAY_ADDRESSES.namespace, GATEWAY_ADDRESSES.name);
     const addressOf = (gateway: Gateway) => ownAddress(places, gateway);
     const byGateways = gatewayRoutes({ listeners }, { grants: this.caches.grants.list(), serviceOf, addressOf });
     const secretOf = (namespace: string, name: string) => this.caches.secrets.get(namespace, name);
+    const byIngresses = yield* ingressSteps(ingresses, secretOf, this.options, closed);
+    yield;
     return {
-      ...mergeTables(routesOf(ingresses, secretOf, this.options), byGateways),
+      ...(yield* mergeSteps(byIngresses, byGateways)),
       challenges: readChallenges(this.caches.challenges.get(CHALLENGES.namespace, CHALLENGES.name)),
     };
   }
@@ -192,13 +219,13 @@ export class RoutingSources implements Running {
       .get(namespace, name);
   }
 
-  private gatewayObjects(): GatewayObjects {
+  private gatewayObjects({ gateways, httpRoutes, grpcRoutes, tlsRoutes }: AdmittedRouting): GatewayObjects {
     return {
       classes: this.caches.gatewayClasses.list(),
-      gateways: this.caches.gateways.list(),
-      httpRoutes: this.caches.httpRoutes.list(),
-      grpcRoutes: this.caches.grpcRoutes.list(),
-      tlsRoutes: this.caches.tlsRoutes.list(),
+      gateways,
+      httpRoutes,
+      grpcRoutes,
+      tlsRoutes,
       grants: this.caches.grants.list(),
       reservedPorts: this.options.reservedPorts,
       labelsOf: (namespace) => this.caches.namespaces.get('', namespace)?.metadata.labels ?? {},
@@ -214,7 +241,10 @@ export class RoutingSources implements Running {
 }
 
 /** One table in which no namespace exceeds its limits or takes another's hosts. */
-export function mergeTables(ingresses: RoutingTable, gateways: RoutingTable): RoutingTable {
+export const mergeTables = (ingresses: RoutingTable, gateways: RoutingTable): RoutingTable =>
+  atOnce(mergeSteps(ingresses, gateways));
+
+function mergeSteps(ingresses: RoutingTable, gateways: RoutingTable): Steps<RoutingTable> {
   const ports = new Map([...gateways.ports, ...ingresses.ports].map((one) => [one.port, one]));
   return isolateNamespaces(
     applyNamespaceLimits({

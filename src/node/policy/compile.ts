@@ -5,9 +5,13 @@
  * this node's pods are enforced here, so only policies that select one of them cost anything.
  */
 import type { IpAddress } from '../../base/ip-address.js';
+import { forgetOldest } from '../../base/oldest-first.js';
+import { NETWORKPOLICIES } from '../../api/resource.js';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../api/types/networking-v1.js';
+import type { ObjectSteps } from '../../client/shared-work.js';
+import type { Subject } from '../../client/supervisor.js';
 import { rangesOf } from './networks.js';
-import { matcherOf, type NamedPort, type PodDirectory, type PolicyPod } from './pod-directory.js';
+import { matcherOf, type NamedPort, type PolicyPod } from './pod-directory.js';
 import { portsOf, resolvePorts } from './ports.js';
 import { digest, EVERY, nameOf, selectedPods, type Selection } from './selection.js';
 import { familyOf, type AllowRule, type Chain, type Direction, type Family, type Peer } from './table.js';
@@ -23,51 +27,74 @@ export interface PolicyRules {
 
 export const DIRECTIONS = ['ingress', 'egress'] as const;
 
-export function compileRules(
-  node: string,
+/** `policies` and `pods` are those of one namespace. The work on its chains is charged to `costliest`. */
+export function* compileRules(
   policies: readonly NetworkPolicy[],
-  pods: Pick<PodDirectory, 'ofNode'>,
-): PolicyRules {
-  const byNamespace = new Map<string, NetworkPolicy[]>();
-  for (const policy of policies) {
-    const namespace = policy.metadata.namespace ?? '';
-    const present = byNamespace.get(namespace);
-    if (present) present.push(policy);
-    else byNamespace.set(namespace, [policy]);
-  }
+  pods: readonly PolicyPod[],
+  costliest: Subject | undefined,
+): ObjectSteps<PolicyRules> {
   const verdicts = { ingress: new Map<IpAddress, string>(), egress: new Map<IpAddress, string>() };
   const chains = new Map<string, Chain>();
   const selections = new Map<string, Selection>();
   const known = new Map<string, string>();
-  /** Pods of one template have the same chains. */
-  const chainOf = (pod: PolicyPod, direction: Direction, family: Family): string => {
-    const key = JSON.stringify([direction, family, pod.namespace, pod.labels, pod.ports]);
-    let name = known.get(key);
-    if (name !== undefined) return name;
-    const isolating = (byNamespace.get(pod.namespace) ?? []).filter(
-      (policy) => isolates(policy, direction) && matcherOf(policy.spec?.podSelector ?? EVERY).matches(pod.labels),
-    );
-    name = '';
-    if (isolating.length > 0) {
-      const parts = isolating.map((policy) => partOf(policy, direction, family, pod.ports));
-      const allowances = new Map(parts.flatMap((part) => [...part.allowances]));
-      const texts = [...allowances.keys()].toSorted();
-      name = `${direction === 'ingress' ? 'in' : 'out'}${family}-${digest(texts.join('\n'))}`;
-      chains.set(name, { family, direction, allowances: texts.map((text) => allowances.get(text) as AllowRule) });
-      for (const part of parts) for (const [set, selection] of part.selections) selections.set(set, selection);
+  const parts = new Map<string, Part>();
+  /** Pods to which the same rules apply have the same chain, whatever else tells them apart. */
+  function* chainOf(
+    pod: PolicyPod,
+    allowing: readonly Numbered[],
+    direction: Direction,
+    family: Family,
+  ): ObjectSteps<string> {
+    const variants = allowing.map(({ policy, index }) => {
+      const ports = direction === 'ingress' && hasNamedIngress(policy) ? portsKey(pod.ports) : '';
+      return { policy, ports, key: `${direction} ${family} ${index} ${ports}` };
+    });
+    const key = [direction, family, ...variants.map((one) => one.key)].join();
+    const present = known.get(key);
+    if (present !== undefined) return present;
+    const allowances = new Map<string, AllowRule>();
+    for (const { policy, ports, key: partKey } of variants) {
+      yield { resource: NETWORKPOLICIES, object: policy };
+      const part = parts.get(partKey) ?? partOf(policy, direction, family, pod.ports, ports);
+      parts.set(partKey, part);
+      for (const [text, allowance] of part.allowances) allowances.set(text, allowance);
+      for (const [set, selection] of part.selections) selections.set(set, selection);
     }
+    yield costliest;
+    const texts = [...allowances.keys()].toSorted();
+    const name = `${direction === 'ingress' ? 'in' : 'out'}${family}-${digest(texts.join('\n'))}`;
+    chains.set(name, { family, direction, allowances: texts.map((text) => allowances.get(text) as AllowRule) });
     known.set(key, name);
     return name;
-  };
-  for (const pod of pods.ofNode(node)) {
-    for (const address of pod.addresses) {
-      for (const direction of DIRECTIONS) {
-        const chain = chainOf(pod, direction, familyOf(address));
-        if (chain) verdicts[direction].set(address, chain);
+  }
+  const numbered = policies.map((policy, index) => ({ policy, index }));
+  for (const pod of pods) {
+    yield costliest;
+    const selecting = numbered.filter(({ policy }) => matcherOf(policy.spec?.podSelector ?? EVERY).matches(pod.labels));
+    for (const direction of DIRECTIONS) {
+      const isolating = selecting.filter(({ policy }) => isolates(policy, direction));
+      if (isolating.length === 0) continue;
+      const allowing = isolating.filter(({ policy }) => (policy.spec?.[direction]?.length ?? 0) > 0);
+      for (const address of pod.addresses) {
+        verdicts[direction].set(address, yield* chainOf(pod, allowing, direction, familyOf(address)));
       }
     }
   }
   return { chains, selections, ...verdicts };
+}
+
+interface Numbered {
+  readonly policy: NetworkPolicy;
+  readonly index: number;
+}
+
+const portKeys = new WeakMap<readonly NamedPort[], string>();
+
+/** Equal for pods with the same named ports. */
+export function portsKey(ports: readonly NamedPort[]): string {
+  let key = portKeys.get(ports);
+  if (key === undefined) portKeys.set(ports, (key = digest(JSON.stringify(ports))));
+  return key;
 }
 
 export function isolates({ spec }: NetworkPolicy, direction: Direction): boolean {
@@ -98,17 +125,35 @@ interface Part {
 /** Objects of the API are frozen and shared: a policy that has not changed is not compiled again. */
 const partsOf = new WeakMap<NetworkPolicy, Map<string, Part>>();
 
-function partOf(policy: NetworkPolicy, direction: Direction, family: Family, own: readonly NamedPort[]): Part {
+/** Pods with ever new named ports would otherwise add parts for as long as the policy exists. */
+const MAX_PARTS_PER_POLICY = 8;
+
+/** `variant` tells apart the lists of ports that give different parts. */
+function partOf(
+  policy: NetworkPolicy,
+  direction: Direction,
+  family: Family,
+  own: readonly NamedPort[],
+  variant: string,
+): Part {
   let parts = partsOf.get(policy);
   if (!parts) partsOf.set(policy, (parts = new Map()));
-  const key = `${direction} ${family} ${direction === 'ingress' && hasNamedIngress(policy) ? JSON.stringify(own) : ''}`;
+  const key = `${direction} ${family} ${variant}`;
   let part = parts.get(key);
   if (!part) parts.set(key, (part = compilePart(policy, direction, family, own)));
+  forgetOldest(parts, MAX_PARTS_PER_POLICY);
   return part;
 }
 
-const hasNamedIngress = ({ spec }: NetworkPolicy) =>
-  (spec?.ingress ?? []).some(({ ports }) => ports?.some(({ port }) => typeof port === 'string'));
+const namedIngress = new WeakMap<NetworkPolicy, boolean>();
+
+function hasNamedIngress(policy: NetworkPolicy): boolean {
+  const has =
+    namedIngress.get(policy) ??
+    (policy.spec?.ingress ?? []).some(({ ports }) => ports?.some(({ port }) => typeof port === 'string'));
+  namedIngress.set(policy, has);
+  return has;
+}
 
 function compilePart(policy: NetworkPolicy, direction: Direction, family: Family, own: readonly NamedPort[]): Part {
   const selections = new Map<string, Selection>();

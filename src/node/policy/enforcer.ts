@@ -15,14 +15,16 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { sameJson } from '../../base/same-json.js';
 import { isNotFound } from '../../api/errors.js';
+import { keyOf } from '../../api/object.js';
 import { NAMESPACES, NETWORKPOLICIES, PODS } from '../../api/resource.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Client } from '../../client/client.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { Informer } from '../../client/informer.js';
-import { ProblemReporter, type ProblemReporterDeps } from '../../client/problem-reporter.js';
-import { compileOnce, PolicyCompiler, type PolicyWorld } from './compiler.js';
+import { ProblemReporter, type Problem, type ProblemReporterDeps } from '../../client/problem-reporter.js';
+import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
+import { PolicyCompiler, type PolicyWorld } from './compiler.js';
 import { affectedNodes } from './affected-nodes.js';
 import { FaultyPolicies } from './faulty-policies.js';
 import { nodeAddressesOf } from './node-addresses.js';
@@ -30,7 +32,7 @@ import { PacketFilter, PacketFilterUnusableError } from './packet-filter.js';
 import { PodDirectory } from './pod-directory.js';
 import { reportUnenforced } from './unenforced.js';
 
-export interface PolicyEnforcerDeps extends ProblemReporterDeps {
+export interface PolicyEnforcerDeps extends ProblemReporterDeps, SharedWorkDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
@@ -76,6 +78,13 @@ interface Waiting {
   readonly done: Deferred<void>;
 }
 
+/** What the enforcer knew when it began a table. */
+interface Known {
+  /** The uids of the waiting pods that had an address. */
+  readonly pods: ReadonlySet<string>;
+  readonly policies: ReadonlyMap<string, NetworkPolicy>;
+}
+
 const KEY = 'policies';
 const GATHER_MS = 10;
 /** Somebody waits for what the API already has and this cache has not. */
@@ -96,6 +105,7 @@ export class PolicyEnforcer implements Service {
   private readonly faulty = new FaultyPolicies();
   private readonly problems: ProblemReporter;
   private readonly filter: PacketFilter;
+  private readonly work: SharedWork;
   private readonly controller: Controller;
   private readonly waiting = new Set<Waiting>();
   /** What the Node says, once that is known. */
@@ -111,6 +121,7 @@ export class PolicyEnforcer implements Service {
   ) {
     this.filter = new PacketFilter(deps.command);
     this.problems = new ProblemReporter(deps);
+    this.work = new SharedWork(deps, 'policy');
     this.policies = new Informer(deps, NETWORKPOLICIES);
     this.namespaces = new Informer(deps, NAMESPACES);
     this.pods = new Informer(deps, PODS);
@@ -213,6 +224,11 @@ export class PolicyEnforcer implements Service {
     const some = this.policies.list().length > 0;
     // What an earlier life of the agent wrote stays in force until then.
     if (some && !(await this.watch())) return { requeueAfterMs: UNKNOWN_RETRY_MS };
+    // Pods and policies may change while the table is compiled and written, and are then in the next one.
+    const known: Known = {
+      pods: new Set(waiting.map(({ pod }) => pod.uid).filter((uid) => this.directory.get(uid)?.addresses.length)),
+      policies: new Map(waiting.length > 0 ? this.policies.list().map((policy) => [keyOf(policy), policy]) : []),
+    };
     try {
       await this.applyWhatIsAccepted();
       await this.tell(undefined);
@@ -224,42 +240,53 @@ export class PolicyEnforcer implements Service {
     }
     let behind = false;
     for (const { pod, done } of waiting) {
-      if (await this.covers(pod)) done.resolve();
+      if (await this.covers(pod, known)) done.resolve();
       else behind = true;
     }
-    return behind ? { requeueAfterMs: CATCH_UP_MS } : some ? { requeueAfterMs: verifyMs } : {};
+    return behind ? { requeueAfterMs: CATCH_UP_MS } : some ? { requeueAfterMs: this.work.nextPassInMs(verifyMs) } : {};
   }
 
   private async applyWhatIsAccepted(): Promise<void> {
+    let leftOut: readonly Problem[];
     try {
-      await this.apply();
+      leftOut = await this.apply();
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      const refusal = (policies: readonly NetworkPolicy[]) =>
-        this.filter.refusalOf(compileOnce({ ...this.world(), policies }));
+      const refusal = async (policies: readonly NetworkPolicy[]) => {
+        const steps = new PolicyCompiler().steps({ ...this.world(), policies }, [], this.work.isQuarantined);
+        const { table, suspect } = await this.work.run(steps);
+        return this.work.charging(suspect, () => this.filter.refusalOf(table));
+      };
       if (!(await this.faulty.findRejected(this.policies.list(), refusal))) throw error;
-      await this.apply();
+      leftOut = await this.apply();
     }
-    this.problems.report(this.faulty.problemsOf(this.policies.list()));
+    this.problems.report([...leftOut, ...this.faulty.problemsOf(this.policies.list())]);
   }
 
-  private async apply(): Promise<void> {
+  /** Returns the policies that are left out. */
+  private async apply(): Promise<readonly Problem[]> {
     const { clock, metrics } = this.deps;
     const some = this.policies.list().length > 0;
     const began = clock.monotonicMs();
     const isDue = began - this.verifiedMs >= (this.options.verifyMs ?? VERIFY_MS);
     if (isDue) this.faulty.retryRejected();
-    const table = this.compiler.compile(this.world());
+    const steps = this.compiler.steps(this.world(), this.directory.takeChanges(), this.work.isQuarantined);
+    const { table, problems, suspect } = await this.work.run(steps);
     await this.follow(some);
-    if (!some) return this.filter.remove();
+    if (!some) {
+      await this.filter.remove();
+      return [];
+    }
     if (isDue) {
       await this.filter.verify();
       this.verifiedMs = began;
     }
-    if (!(await this.filter.apply(table))) return;
-    metrics
-      .histogram('skein_policy_sync_seconds', 'Duration of bringing the packet filter in line with NetworkPolicies')
-      .observe((clock.monotonicMs() - began) / 1000);
+    if (await this.work.charging(suspect, () => this.filter.apply(table))) {
+      metrics
+        .histogram('skein_policy_sync_seconds', 'Duration of bringing the packet filter in line with NetworkPolicies')
+        .observe((clock.monotonicMs() - began) / 1000);
+    }
+    return problems;
   }
 
   /** Pods and namespaces are looked at from the first policy on. False while this node's own pods are not known. */
@@ -283,12 +310,11 @@ export class PolicyEnforcer implements Service {
   }
 
   /** Whether what was just applied knew the pod and all policies of its namespace that the API has. */
-  private async covers({ uid, namespace }: PodName): Promise<boolean> {
-    if (!this.directory.get(uid)?.addresses.length) return this.policies.list().length === 0;
+  private async covers({ uid, namespace }: PodName, known: Known): Promise<boolean> {
+    if (!known.pods.has(uid)) return this.policies.list().length === 0;
     const { items } = await this.deps.client.list<NetworkPolicy>(NETWORKPOLICIES, { namespace, resourceVersion: '0' });
     return items.every(
-      ({ metadata }) =>
-        this.policies.get(namespace, metadata.name ?? '')?.metadata.resourceVersion === metadata.resourceVersion,
+      (policy) => known.policies.get(keyOf(policy))?.metadata.resourceVersion === policy.metadata.resourceVersion,
     );
   }
 

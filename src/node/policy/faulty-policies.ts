@@ -15,7 +15,7 @@ interface Verdict {
   readonly problem?: Omit<Problem, 'object'>;
 }
 
-function withoutRules(policy: NetworkPolicy, reason: string, why: string): Verdict {
+export function withoutRules(policy: NetworkPolicy, reason: string, why: string): Required<Verdict> {
   const policyTypes = DIRECTIONS.filter((one) => isolates(policy, one)).map((one) =>
     one === 'ingress' ? ('Ingress' as const) : ('Egress' as const),
   );

@@ -65,6 +65,10 @@ class Index {
 
 const NONE: ReadonlyMap<string, PolicyPod> = new Map();
 
+type Buckets = readonly ReadonlyMap<string, PolicyPod>[];
+
+const countOf = (buckets: Buckets) => buckets.reduce((sum, { size }) => sum + size, 0);
+
 export class PodDirectory {
   private readonly pods = new Map<string, Entry>();
   private readonly claims = new Map<string, readonly IpAddress[]>();
@@ -135,15 +139,35 @@ export class PodDirectory {
     return (this.byNode.get(node) ?? NONE).values();
   }
 
+  get size(): number {
+    return this.pods.size;
+  }
+
   /** Those of one namespace that a selector matches. */
   *select(namespace: string, selector: Selector): Iterable<PolicyPod> {
-    let candidates = this.byNamespace.get(namespace) ?? NONE;
-    for (const [key, value] of Object.entries(selector.matchLabels ?? {})) {
-      const labelled = this.byLabel.get(labelKey(namespace, key, value)) ?? NONE;
-      if (labelled.size < candidates.size) candidates = labelled;
-    }
     const matcher = matcherOf(selector);
-    for (const pod of candidates.values()) if (matcher.empty || matcher.matches(pod.labels)) yield pod;
+    for (const bucket of this.candidates(namespace, selector)) {
+      for (const pod of bucket.values()) if (matcher.empty || matcher.matches(pod.labels)) yield pod;
+    }
+  }
+
+  /** How many pods {@link select} would look at. */
+  countCandidates(namespace: string, selector: Selector): number {
+    return countOf(this.candidates(namespace, selector));
+  }
+
+  /** The fewest pods that an index shows to include all matches. */
+  private candidates(namespace: string, { matchLabels = {}, matchExpressions = [] }: Selector): Buckets {
+    let fewest: Buckets = [this.byNamespace.get(namespace) ?? NONE];
+    let count = countOf(fewest);
+    const consider = (key: string, values: Iterable<string>) => {
+      const labelled = Array.from(values, (value) => this.byLabel.get(labelKey(namespace, key, value)) ?? NONE);
+      if (countOf(labelled) < count) [fewest, count] = [labelled, countOf(labelled)];
+    };
+    if (count === 0) return fewest;
+    for (const [key, value] of Object.entries(matchLabels)) consider(key, [value]);
+    for (const { key, operator, values } of matchExpressions) if (operator === 'In') consider(key, new Set(values));
+    return fewest;
   }
 
   /** An address goes to whoever got it last: its former owner may be shown with it for a moment longer. */

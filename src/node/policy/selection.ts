@@ -92,15 +92,17 @@ export function elementsOf(selection: Selection, population: Population): Readon
 const isSame = (port: NamedPort, { protocol, name }: Pick<NamedPort, 'protocol' | 'name'>) =>
   port.name === name && port.protocol === protocol;
 
-function* members(selected: readonly SelectedPods[], { namespaces, pods }: Population): Iterable<PolicyPod> {
-  for (const { namespaces: wanted, pods: selector } of selected) {
-    if (typeof wanted === 'string') yield* pods.select(wanted, selector);
-    else {
-      const matcher = matcherOf(wanted);
-      for (const { metadata } of namespaces) {
-        if (matcher.matches(metadata.labels)) yield* pods.select(metadata.name ?? '', selector);
-      }
-    }
+export function namespacesOf({ namespaces: wanted }: SelectedPods, { namespaces }: Population): string[] {
+  if (typeof wanted === 'string') return [wanted];
+  const matcher = matcherOf(wanted);
+  return namespaces
+    .filter(({ metadata }) => matcher.matches(metadata.labels))
+    .map(({ metadata }) => metadata.name ?? '');
+}
+
+function* members(selected: readonly SelectedPods[], population: Population): Iterable<PolicyPod> {
+  for (const one of selected) {
+    for (const namespace of namespacesOf(one, population)) yield* population.pods.select(namespace, one.pods);
   }
 }
 

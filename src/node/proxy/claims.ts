@@ -5,7 +5,9 @@
  * Between namespaces: node ports come first, then assigned load balancer addresses, then host ports, then external IPs; among equals the
  * older Service wins.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { inNetwork, specialRangeOf, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
+import type { Steps } from '../../base/steps.js';
 import { serviceKeyOfPort, type HostPortState, type ServicePortState } from './model.js';
 
 export interface Reservations {
@@ -54,12 +56,12 @@ const TAKEN = 'another namespace uses it';
  * The ports without the addresses that they may not have; an unchanged port stays the same object.
  * @param ports those of older Services first.
  */
-export function settleClaims(
+export function* settleClaims(
   ports: readonly ServicePortState[],
   hostPorts: readonly HostPortState[],
   reserved: Reservations,
   report: (serviceKey: string, message: string) => void,
-): readonly ServicePortState[] {
+): Steps<readonly ServicePortState[]> {
   const claims = new Claims();
   const served = ports.filter((port) => {
     if (claims.take(port.clusterIp, port.name)) return true;
@@ -72,6 +74,13 @@ export function settleClaims(
 
   // Those of added ServiceCIDRs are outside the reserved networks.
   const clusterIps = new Set(served.map(({ clusterIp }) => clusterIp));
+  const whyUnusable = (ip: IpAddress) => {
+    const special = specialRangeOf(ip);
+    if (special) return `the address is ${special}`;
+    const isInternal = clusterIps.has(ip) || reserved.networks.some((network) => inNetwork(ip, network));
+    return isInternal ? 'the address is in the range of pods or Services' : undefined;
+  };
+  const unusable = new Map<IpAddress, string | undefined>();
   const refusal = (port: ServicePortState, ip: IpAddress, assigned: boolean): string | undefined => {
     const at = portName(port.port, port.protocol);
     if (!assigned && reserved.peerPorts.has(at)) return 'the port is reserved for the agents';
@@ -81,22 +90,34 @@ export function settleClaims(
       if (claims.isForeign(`node ${at}`, port.name) || (!assigned && claims.isForeign(`host ${at}`, port.name)))
         return TAKEN;
     } else {
-      const special = specialRangeOf(ip);
-      if (special) return `the address is ${special}`;
-      if (clusterIps.has(ip) || reserved.networks.some((network) => inNetwork(ip, network)))
-        return 'the address is in the range of pods or Services';
+      if (!unusable.has(ip)) unusable.set(ip, whyUnusable(ip));
+      const why = unusable.get(ip);
+      if (why) return why;
     }
     return claims.take(`${ip} ${at}`, port.name) ? undefined : TAKEN;
   };
-  const settle = (field: 'loadBalancerIps' | 'externalIps') => (port: ServicePortState) => {
-    if (port[field].length === 0) return port;
-    const kept = port[field].filter((ip) => {
-      const why = refusal(port, ip, field === 'loadBalancerIps');
-      if (why)
-        report(serviceKeyOfPort(port), `port ${portName(port.port, port.protocol)} of ${ip} is not served: ${why}`);
-      return why === undefined;
-    });
-    return kept.length === port[field].length ? port : { ...port, [field]: kept };
-  };
-  return served.map(settle('loadBalancerIps')).map(settle('externalIps'));
+  for (const field of ['loadBalancerIps', 'externalIps'] as const) {
+    for (const [index, port] of served.entries()) {
+      if (port[field].length === 0) continue;
+      const kept = port[field].filter((ip) => {
+        const why = refusal(port, ip, field === 'loadBalancerIps');
+        if (why)
+          report(serviceKeyOfPort(port), `port ${portName(port.port, port.protocol)} of ${ip} is not served: ${why}`);
+        return why === undefined;
+      });
+      if (kept.length < port[field].length) served[index] = narrowed(port, { ...port, [field]: kept });
+      yield;
+    }
+  }
+  return served;
+}
+
+const lastNarrowed = new WeakMap<ServicePortState, ServicePortState>();
+
+/** The same object as the last time if it has lost the same addresses, so that a lasting conflict is not rendered at every sync. */
+function narrowed(port: ServicePortState, next: ServicePortState): ServicePortState {
+  const last = lastNarrowed.get(port);
+  if (last && isDeepStrictEqual(last, next)) return last;
+  lastNarrowed.set(port, next);
+  return next;
 }

@@ -5,6 +5,7 @@
 import { runOrThrow, type Command } from '../../host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { Ledger, type Budget } from '../../api/namespace-budget.js';
 import { serviceKeyOfPort, type HostPortState, type ServicePortState } from './model.js';
 
 /** What flows may lead to. */
@@ -19,15 +20,18 @@ const forget = (...args: Argument[]): string[] => ['-D', '-p', 'udp', ...args.ma
 
 /** Per Service or pod and sync: each call starts a process, and the next change of any Service waits for them. Further flows time out. */
 const MAX_CALLS = 256;
+const CALL_BUDGET: Budget = { name: 'deletions of UDP flows', limit: 1_024 };
 
-/** Collects calls. The returned function is false once the owner has used up its share. */
+/** Collects calls. The returned function is false once the owner, or its namespace, has used up its share. */
 function collector(calls: string[][]): (owner: string, ...args: Argument[]) => boolean {
   const counts = new Map<string, number>();
+  const ledger = new Ledger(CALL_BUDGET);
   return (owner, ...args) => {
     const count = (counts.get(owner) ?? 0) + 1;
     counts.set(owner, count);
-    if (count <= MAX_CALLS) calls.push(forget(...args));
-    return count <= MAX_CALLS;
+    const fits = count <= MAX_CALLS && ledger.charge(owner.slice(0, owner.indexOf('/')), 1);
+    if (fits) calls.push(forget(...args));
+    return fits;
   };
 }
 

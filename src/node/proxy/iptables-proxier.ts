@@ -6,12 +6,13 @@ import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import { paced, Pacer } from '../../base/steps.js';
 import { ConntrackCleaner, setConntrackTimeouts, type FlowTargets } from './conntrack.js';
 import type { Owner, ProxyState } from './model.js';
 import type { Proxier } from './proxier.js';
 import { Rejections } from './rejections.js';
 import type { DnsHeartbeat } from './dns-heartbeat.js';
-import { fullTransactions, partialTransactions, renderRules, type RenderOptions, type Rules } from './render.js';
+import { fullTransactions, partialTransactions, ruleSteps, type RenderOptions, type Rules } from './render.js';
 
 export interface IptablesProxierDeps {
   readonly command: Command;
@@ -117,7 +118,7 @@ export class IptablesProxier implements Proxier {
     const began = clock.monotonicMs();
     const before = this.written;
     const partial = before !== undefined && !full;
-    const rules = renderRules(state, this.options);
+    const rules = await paced(clock, ruleSteps(state, this.options, before));
     this.written = undefined;
     const changes = before ? partialTransactions(before, rules) : [];
     await this.restore(partial ? [changes] : await this.everything(rules, changes));
@@ -176,10 +177,14 @@ export class IptablesProxier implements Proxier {
       await runOrThrow(this.deps.command, `${this.program}-restore`, RESTORE, { input, timeoutMs: RESTORE_TIMEOUT_MS });
       input = '';
     };
-    for (const transactions of parts) {
-      for (const text of transactions) {
-        input += text;
+    const pacer = new Pacer(this.deps.clock);
+    for (const part of parts) {
+      const transactions = part[Symbol.iterator]();
+      const render = () => pacer.step(() => transactions.next());
+      for (let next = render(); !next.done; next = render()) {
+        input += next.value;
         if (input.length >= CALL_LENGTH) await call();
+        else if (pacer.isDue) await pacer.pause();
       }
     }
     if (input !== '') await call();

@@ -172,6 +172,32 @@ function usablePorts({ spec }: Service, report: Report): ServicePort[] {
   });
 }
 
+/** What the rules of a Service grow with. */
+export interface ServiceDimensions {
+  readonly ports: number;
+  /** Its cluster IP, external IPs and load balancer IPs. */
+  readonly addresses: number;
+  readonly sourceRanges: number;
+  readonly endpoints: number;
+}
+
+export const sizeOf = ({ ports, addresses, sourceRanges, endpoints }: ServiceDimensions): number =>
+  ports * (addresses + sourceRanges + endpoints);
+
+/** In time that is linear in the size of the Service and in the number of its slices. No ports if it is not proxied. */
+export function dimensionsOf(service: Service, slices: readonly EndpointSlice[], family: IpFamily): ServiceDimensions {
+  const externalIps = addressesOf(service.spec?.externalIPs ?? [], family, 'external IP', ignore);
+  const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, ignore);
+  return {
+    ports: isProxied(service, family) ? usablePorts(service, ignore).length : 0,
+    addresses: 1 + externalIps.length + loadBalancerIps.length,
+    sourceRanges: sourceRanges.length,
+    endpoints: slices
+      .filter((slice) => slice.addressType === family && isForProxy(slice))
+      .reduce((sum, slice) => sum + (slice.endpoints?.length || 1), 0),
+  };
+}
+
 /** All ports of one Service in one address family, in the order of its spec; empty when it is not proxied. */
 export function servicePorts(
   service: Service,
@@ -194,9 +220,7 @@ export function servicePorts(
   const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, report);
   const affinitySeconds = affinitySecondsOf(service, report);
   const ports = usablePorts(service, report);
-  const endpoints = slices.reduce((sum, slice) => sum + (slice.endpoints?.length || 1), 0);
-  const size = ports.length * (1 + externalIps.length + loadBalancerIps.length + sourceRanges.length + endpoints);
-  if (size > MAX_SERVICE_SIZE) {
+  if (sizeOf(dimensionsOf(service, slices, family)) > MAX_SERVICE_SIZE) {
     report(
       `the Service is not served: its ports times its addresses, source ranges and endpoints exceed ${MAX_SERVICE_SIZE}`,
     );

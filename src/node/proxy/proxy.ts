@@ -20,6 +20,7 @@ import type { Client } from '../../client/client.js';
 import { Controller } from '../../client/controller.js';
 import { Informer } from '../../client/informer.js';
 import { ProblemReporter, type Problem, type ProblemReporterDeps } from '../../client/problem-reporter.js';
+import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
 import { portName, type Reservations } from './claims.js';
 import { HealthServers } from './health-servers.js';
 import { IptablesProxier } from './iptables-proxier.js';
@@ -31,7 +32,7 @@ import type { DnsHeartbeat } from './dns-heartbeat.js';
 import { BY_SERVICE, serviceKeyOf, StateTracker, type TrackedState } from './tracker.js';
 import { UserspaceProxier } from './userspace/proxier.js';
 
-export interface ProxyDeps extends ProblemReporterDeps {
+export interface ProxyDeps extends ProblemReporterDeps, SharedWorkDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
@@ -147,6 +148,7 @@ class NodeProxy implements Proxy {
   private readonly health: HealthServers;
   private healthProblem: string | undefined;
   private readonly problems: ProblemReporter;
+  private readonly work: SharedWork;
 
   constructor(
     private readonly deps: ProxyDeps,
@@ -169,6 +171,7 @@ class NodeProxy implements Proxy {
     );
     this.latency = new ProgrammingLatency(deps.clock, metrics);
     this.problems = new ProblemReporter(deps);
+    this.work = new SharedWork(deps, 'proxy');
     this.health = new HealthServers(
       { clock: deps.clock, isNodeEligible: () => isEligible(deps.nodes?.get('', options.nodeName)) },
       {
@@ -287,8 +290,8 @@ class NodeProxy implements Proxy {
     const observe = this.latency.begin();
     this.health.syncBegan();
     const reserved = await this.reservations();
-    const state = this.tracker.build(reserved);
-    await this.proxier.sync(state, full);
+    const state = await this.work.run(this.tracker.steps(reserved, this.work.isQuarantined));
+    await this.work.charging(state.suspect, () => this.proxier.sync(state, full));
     observe();
     const state6 = await this.syncIpv6(reserved, full);
     this.health.syncSucceeded();
@@ -307,7 +310,7 @@ class NodeProxy implements Proxy {
     this.lastSync.set(clock.nowMs() / 1000);
     // With very many Services a full sync takes seconds: it may cost a fiftieth of the time, no more.
     this.fullDueMs = full ? now + Math.max(resyncIntervalMs, 50 * (now - began)) : due;
-    return { requeueAfterMs: Math.max(1, this.fullDueMs - now) };
+    return { requeueAfterMs: this.work.nextPassInMs(Math.max(1, this.fullDueMs - now)) };
   }
 
   private async isIntact(): Promise<boolean> {
@@ -362,15 +365,15 @@ class NodeProxy implements Proxy {
   private async syncIpv6(reserved: Reservations, full: boolean): Promise<TrackedState | undefined> {
     const prefix = this.deps.ipv6?.current?.prefix;
     if (prefix === undefined || this.options.mode !== 'iptables') return undefined;
-    this.ipv6 ??= new IptablesProxier(this.deps, {
+    const proxier = (this.ipv6 ??= new IptablesProxier(this.deps, {
       ...iptablesOptions(this.options),
       clusterCidr: prefix,
       ipv6: true,
-    });
-    const state = this.tracker6.build(reserved);
+    }));
+    const state = await this.work.run(this.tracker6.steps(reserved, this.work.isQuarantined));
     let problem: string | undefined;
     try {
-      await this.ipv6.sync(state, full || this.ipv6Problem !== undefined);
+      await this.work.charging(state.suspect, () => proxier.sync(state, full || this.ipv6Problem !== undefined));
     } catch (error) {
       problem = errorText(error);
     }

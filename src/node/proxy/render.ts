@@ -15,6 +15,7 @@
  */
 import { createHash } from 'node:crypto';
 import { hostNetwork, ipFamilyOf, requireNetwork, type IpAddress } from '../../base/ip-address.js';
+import { atOnce, type Steps } from '../../base/steps.js';
 import { ipt, iptablesComment as comment, type Iptables } from '../../host/network-languages.js';
 import {
   ANY_PORT,
@@ -44,11 +45,15 @@ export interface RenderOptions {
 /** The nat chains of one Service port: chain name to its rules. */
 export type Block = ReadonlyMap<string, readonly Iptables[]>;
 
+/** The rules of one Service port in each of the common chains. */
+type Share = Readonly<Record<'services' | 'nodePorts' | 'refused' | 'refusedExternal' | 'firewall', Iptables[]>>;
+
 /** Blocks are rendered when they are written, and not kept: as text, an endpoint takes over a kilobyte. */
 export interface Rules {
   /** By name and protocol. */
   readonly ports: ReadonlyMap<string, ServicePortState>;
   readonly options: RenderOptions;
+  readonly shares: ReadonlyMap<ServicePortState, Share>;
   /** Common chains, by table. */
   readonly nat: ReadonlyMap<string, readonly Iptables[]>;
   readonly filter: ReadonlyMap<string, readonly Iptables[]>;
@@ -104,10 +109,28 @@ function names(port: ServicePortState): ChainNames {
   return made;
 }
 
-/** All rules of a state. */
-export function renderRules(state: ProxyState, options: RenderOptions): Rules {
-  return { ports: portsByKey(state), options, ...renderCommon(state, options) };
+/** All rules of a state. What a port adds to the common chains is taken from `before` if the port is the same object. */
+export function* ruleSteps(state: ProxyState, options: RenderOptions, before?: Rules): Steps<Rules> {
+  const shares = new Map<ServicePortState, Share>();
+  for (const port of state.services) {
+    const known = before?.shares.get(port);
+    shares.set(port, known ?? shareOf(port));
+    if (!known) yield;
+  }
+  const hostPorts: Iptables[] = [];
+  for (const port of state.hostPorts) {
+    hostPorts.push(...hostPortRules(port, options));
+    yield;
+  }
+  return {
+    ports: portsByKey(state),
+    options,
+    shares,
+    ...renderCommon(state, [...shares.values()], hostPorts, options),
+  };
 }
+
+export const renderRules = (state: ProxyState, options: RenderOptions): Rules => atOnce(ruleSteps(state, options));
 
 /** The whole state, as a first full sync writes it. */
 export function render(state: ProxyState, options: RenderOptions): string {
@@ -244,17 +267,23 @@ interface Common {
   readonly filter: Map<string, Iptables[]>;
 }
 
-function renderCommon(state: ProxyState, options: RenderOptions): Common {
+function shareOf(port: ServicePortState): Share {
+  const share: Share = { services: [], nodePorts: [], refused: [], refusedExternal: [], firewall: [] };
+  renderClusterIp(port, share.services, share.refused);
+  renderExternal(port, share.services, share.nodePorts, share.refusedExternal, share.firewall);
+  return share;
+}
+
+function renderCommon(
+  state: ProxyState,
+  shares: readonly Share[],
+  hostPorts: Iptables[],
+  options: RenderOptions,
+): Common {
   const mark = ipt.identifier(`0x${options.masqueradeMark.toString(16)}`);
-  const services: Iptables[] = [];
-  const nodePorts: Iptables[] = [];
-  const refused: Iptables[] = [];
-  const refusedExternal: Iptables[] = [];
-  const firewall: Iptables[] = [];
-  for (const port of state.services) {
-    renderClusterIp(port, services, refused);
-    renderExternal(port, services, nodePorts, refusedExternal, firewall);
-  }
+  const all = (chain: keyof Share) => shares.flatMap((share) => share[chain]);
+  const services = all('services');
+  const refusedExternal = all('refusedExternal');
   for (const { service, port } of state.healthChecks ?? []) {
     const note = comment(`${service} health check node port`);
     refusedExternal.push(ipt`${note} -m addrtype --dst-type LOCAL ${match('TCP', port)} -j ACCEPT`);
@@ -269,8 +298,8 @@ function renderCommon(state: ProxyState, options: RenderOptions): Common {
   );
   const nat = new Map([
     ['KUBE-SERVICES', services],
-    ['KUBE-NODEPORTS', nodePorts],
-    ['KUBE-HOSTPORTS', state.hostPorts.flatMap((port) => hostPortRules(port, options))],
+    ['KUBE-NODEPORTS', all('nodePorts')],
+    ['KUBE-HOSTPORTS', hostPorts],
     ['KUBE-MARK-MASQ', [ipt`-j MARK --or-mark ${mark}`]],
     [
       'KUBE-POSTROUTING',
@@ -282,9 +311,9 @@ function renderCommon(state: ProxyState, options: RenderOptions): Common {
     ],
   ]);
   const filter = new Map([
-    ['KUBE-SERVICES', refused],
+    ['KUBE-SERVICES', all('refused')],
     ['KUBE-EXTERNAL-SERVICES', refusedExternal],
-    ['KUBE-PROXY-FIREWALL', firewall],
+    ['KUBE-PROXY-FIREWALL', all('firewall')],
     ['KUBE-FORWARD', forwardRules(mark)],
     [
       'KUBE-FIREWALL',
@@ -396,6 +425,9 @@ function write(
 /** A transaction ends after the block that brings it to so many chains, about 1 MB of text. */
 export const CHAINS_PER_TRANSACTION = 2_000;
 
+/** An empty transaction. It lets the caller pause while many blocks are compared or removed, which adds nothing to write. */
+const PAUSE = '';
+
 type Chains = readonly (readonly [string, readonly Iptables[]])[];
 
 /**
@@ -403,12 +435,16 @@ type Chains = readonly (readonly [string, readonly Iptables[]])[];
  * the blocks, and deletes what is in `removed` by then. The others have the chains of `needed`, to which blocks jump.
  */
 function* natTransactions(
-  blocks: Iterable<Chains>,
+  blocks: Iterable<Chains | typeof PAUSE>,
   { common, needed }: { readonly common: Chains; readonly needed: Chains },
   removed: Iterable<string>,
 ): Generator<string> {
   const chains: Chains[number][] = [];
   for (const block of blocks) {
+    if (block === PAUSE) {
+      yield PAUSE;
+      continue;
+    }
     if (chains.length >= CHAINS_PER_TRANSACTION) yield write('nat', [...needed, ...chains.splice(0)], []);
     for (const chain of block) chains.push(chain);
   }
@@ -458,16 +494,27 @@ const same = (a: readonly string[] | undefined, b: readonly string[]) =>
  */
 export function* partialTransactions(before: Rules, after: Rules): Generator<string> {
   const removed: string[] = [];
-  function* changedBlocks(): Generator<Chains> {
+  let rendered = 0;
+  function* pauseAfter(chains: number): Generator<typeof PAUSE> {
+    rendered += chains;
+    if (rendered < CHAINS_PER_TRANSACTION) return;
+    rendered = 0;
+    yield PAUSE;
+  }
+  function* changedBlocks(): Generator<Chains | typeof PAUSE> {
     for (const [key, port] of after.ports) {
       const earlier = before.ports.get(key);
       if (earlier === port && before.options === after.options) continue;
       const [old, block] = [earlier && renderBlock(earlier, before.options), renderBlock(port, after.options)];
       for (const chain of old?.keys() ?? []) if (!block.has(chain)) removed.push(chain);
       yield [...block].filter(([chain, lines]) => !same(old?.get(chain), lines));
+      yield* pauseAfter(old?.size ?? 0);
     }
     for (const [key, port] of before.ports) {
-      if (!after.ports.has(key)) for (const chain of renderBlock(port, before.options).keys()) removed.push(chain);
+      if (after.ports.has(key)) continue;
+      const block = renderBlock(port, before.options);
+      for (const chain of block.keys()) removed.push(chain);
+      yield* pauseAfter(block.size);
     }
   }
   const common = [...after.nat].filter(([chain, lines]) => !same(before.nat.get(chain), lines));
@@ -480,8 +527,8 @@ export function* partialTransactions(before: Rules, after: Rules): Generator<str
   });
   let first = write('filter', both, []);
   for (const translation of natTransactions(changedBlocks(), { common, needed: [] }, removed)) {
-    yield first + translation;
-    first = '';
+    yield translation === PAUSE ? PAUSE : first + translation;
+    if (translation !== PAUSE) first = '';
   }
   yield write('filter', filter, []);
 }

@@ -1,17 +1,33 @@
 /**
  * Keeps {@link ProxyState} up to date from informers. Only what changed is computed anew: a Service port whose chains stay
- * the same stays the same object, which is how the proxier tells cheaply what to rewrite.
+ * the same stays the same object, which is how the proxier tells cheaply what to rewrite. Services and host ports that do not fit in
+ * their namespace's budget, or are quarantined, are left out before anything is computed for them.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
-import { keyOf } from '../../api/object.js';
+import { compareAge } from '../../api/namespace-budget.js';
+import { keyOf, type KubeObject } from '../../api/object.js';
+import { PODS, SERVICES } from '../../api/resource.js';
 import type { Lister } from '../../client/informer.js';
 import type { Problem } from '../../client/problem-reporter.js';
+import {
+  Admission,
+  NONE_QUARANTINED,
+  overBudget,
+  QUARANTINED,
+  type IsQuarantined,
+  type ObjectSteps,
+  type Refusal,
+  type Suspect,
+} from '../../client/shared-work.js';
 import type { IpFamily } from '../../base/ip-address.js';
+import { atOnce } from '../../base/steps.js';
 import { NO_RESERVATIONS, portName, settleClaims, type Reservations } from './claims.js';
+import { hostPortCost, PROXY_BUDGET, serviceCost } from './cost.js';
 import {
   atOwnAddress,
+  dimensionsOf,
   healthCheckOf,
   hostPorts,
   servicePorts,
@@ -40,19 +56,40 @@ export interface TrackerSources {
   readonly zone?: () => string | undefined;
 }
 
-interface Tracked {
-  readonly service: Service;
-  /** Sorts older Services first. */
-  readonly age: string;
+interface Served {
   readonly ports: readonly ServicePortState[];
   readonly healthCheck: HealthCheck | undefined;
   /** The first value that was left out. */
   readonly problem: string | undefined;
 }
 
+interface Tracked {
+  readonly service: Service;
+  /** Undefined since the Service or its slices changed. */
+  cost: number | undefined;
+  /** Undefined while the Service is left out. */
+  served: Served | undefined;
+}
+
 export interface TrackedState extends Required<ProxyState> {
   readonly problems: readonly Problem[];
+  readonly suspect: Suspect | undefined;
 }
+
+/** What one pass over the objects has found so far. */
+interface Pass {
+  readonly admission: Admission;
+  readonly isQuarantined: IsQuarantined;
+  readonly problems: Problem[];
+}
+
+const OVER_BUDGET = overBudget(PROXY_BUDGET);
+
+const leftOut = (object: KubeObject, what: string, { reason, why }: Refusal): Problem => ({
+  object,
+  reason,
+  message: `${what} not served: ${why}`,
+});
 
 export class StateTracker {
   private readonly tracked = new Map<string, Tracked>();
@@ -77,48 +114,95 @@ export class StateTracker {
   }
 
   build(reserved: Reservations = NO_RESERVATIONS): TrackedState {
-    for (const key of this.dirty) this.recompute(key);
-    this.dirty.clear();
-    const all = [...this.tracked.values()].sort((a, b) => (a.age < b.age ? -1 : 1));
-    const problems: Problem[] = all.flatMap(({ service, problem }) =>
-      problem === undefined ? [] : [{ object: service, reason: 'InvalidService', message: problem }],
-    );
-    const ofPods = this.hostPorts(reserved, problems);
-    const services = settleClaims(
-      all.flatMap(({ ports }) => ports),
+    return atOnce(this.steps(reserved));
+  }
+
+  /** What is marked between two steps is left for the next pass. */
+  *steps(reserved: Reservations, isQuarantined = NONE_QUARANTINED): ObjectSteps<TrackedState> {
+    this.takeMarks();
+    const problems: Problem[] = [];
+    const pass = { admission: new Admission(PROXY_BUDGET), isQuarantined, problems };
+    const all = [...this.tracked.values()].sort((a, b) => compareAge(a.service, b.service));
+    for (const tracked of all) {
+      const refusal = yield* this.update(tracked, pass);
+      const { service: object, served } = tracked;
+      if (refusal) {
+        tracked.served = undefined;
+        problems.push(leftOut(object, 'the Service is', refusal));
+      } else if (served?.problem !== undefined)
+        problems.push({ object, reason: 'InvalidService', message: served.problem });
+    }
+    const ofPods = yield* this.hostPorts(reserved, pass);
+    const conflicts = new Set<string>();
+    const services = yield* settleClaims(
+      all.flatMap(({ served }) => served?.ports ?? []),
       ofPods,
       reserved,
       (key, message) => {
         const object = this.tracked.get(key)?.service;
-        if (object) problems.push({ object, reason: 'AddressConflict', message });
+        if (object && !conflicts.has(key)) problems.push({ object, reason: 'AddressConflict', message });
+        conflicts.add(key);
       },
     );
-    return { services, hostPorts: ofPods, healthChecks: all.flatMap(({ healthCheck }) => healthCheck ?? []), problems };
+    const healthChecks = all.flatMap(({ served }) => served?.healthCheck ?? []);
+    return { services, hostPorts: ofPods, healthChecks, problems, suspect: pass.admission.suspect };
   }
 
-  private hostPorts({ machinePorts }: Reservations, problems: Problem[]): HostPortState[] {
+  private takeMarks(): void {
+    for (const key of this.dirty) {
+      const slash = key.indexOf('/');
+      const service = this.sources.services.get(key.slice(0, slash), key.slice(slash + 1));
+      if (service) this.tracked.set(key, { service, cost: undefined, served: this.tracked.get(key)?.served });
+      else this.tracked.delete(key);
+    }
+    this.dirty.clear();
+  }
+
+  private *update(tracked: Tracked, { admission, isQuarantined }: Pass): ObjectSteps<Refusal | undefined> {
+    const { service } = tracked;
+    const subject = { resource: SERVICES, object: service };
+    if (isQuarantined(subject)) return QUARANTINED;
+    if (tracked.cost !== undefined && (tracked.served || tracked.cost > admission.leftFor(service))) {
+      return admission.admit(subject, tracked.cost) ? undefined : OVER_BUDGET;
+    }
+    yield subject;
+    const slices = this.sources.slices.byIndex(BY_SERVICE, keyOf(service));
+    const cost = serviceCost(dimensionsOf(service, slices, this.family));
+    const fits = admission.admit(subject, cost);
+    if (fits) tracked.served = this.serve(service, slices, tracked.served?.ports ?? []);
+    tracked.cost = cost;
+    yield;
+    return fits ? undefined : OVER_BUDGET;
+  }
+
+  /** They get what the Services leave of the budget, so that the same Services are served on every node. */
+  private *hostPorts({ machinePorts }: Reservations, pass: Pass): ObjectSteps<HostPortState[]> {
+    const { admission, isQuarantined, problems } = pass;
     const pods = this.sources.pods.list().filter((pod) => pod.spec?.nodeName === this.nodeName);
-    const ports = pods.flatMap((pod) => {
+    const ports: HostPortState[] = [];
+    for (const pod of pods.sort(compareAge)) {
+      const cost = hostPortCost(pod);
+      if (cost === 0) continue;
+      const subject = { resource: PODS, object: pod };
+      const refusal = isQuarantined(subject) ? QUARANTINED : admission.admit(subject, cost) ? undefined : OVER_BUDGET;
+      if (refusal) {
+        problems.push(leftOut(pod, "the pod's host ports are", refusal));
+        continue;
+      }
+      yield subject;
       const report = (message: string) => void problems.push({ object: pod, reason: 'InvalidHostPort', message });
-      return hostPorts(pod, this.family, report).filter(({ hostPort, protocol }) => {
-        const name = portName(hostPort, protocol);
+      for (const port of hostPorts(pod, this.family, report)) {
+        const name = portName(port.hostPort, port.protocol);
         if (machinePorts.has(name)) report(`the host port ${name} is not served: the port is reserved on nodes`);
-        return !machinePorts.has(name);
-      });
-    });
+        else ports.push(port);
+      }
+      yield;
+    }
     return ports.sort((a, b) => a.hostPort - b.hostPort || (a.pod < b.pod ? -1 : 1));
   }
 
-  private recompute(key: string): void {
-    const slash = key.indexOf('/');
-    const service = this.sources.services.get(key.slice(0, slash), key.slice(slash + 1));
-    if (!service) {
-      this.tracked.delete(key);
-      return;
-    }
+  private serve(service: Service, slices: readonly EndpointSlice[], before: readonly ServicePortState[]): Served {
     const { place, nodeName, family } = this;
-    const before = this.tracked.get(key)?.ports ?? [];
-    const slices = this.sources.slices.byIndex(BY_SERVICE, key);
     let problem: string | undefined;
     const report = (message: string) => void (problem ??= message);
     const ports = servicePorts(service, slices, nodeName, family, report, this.sources.zone?.()).map((made, i) => {
@@ -127,7 +211,6 @@ export class StateTracker {
       return old && isDeepStrictEqual(old, port) ? old : port;
     });
     const healthCheck = ports.length > 0 ? healthCheckOf(service, slices, nodeName, family) : undefined;
-    const age = `${service.metadata.creationTimestamp ?? ''} ${key}`;
-    this.tracked.set(key, { service, age, ports, healthCheck, problem });
+    return { ports, healthCheck, problem };
   }
 }

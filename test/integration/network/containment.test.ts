@@ -15,6 +15,7 @@ import { iptablesProblem } from '../../../src/installation/iptables-support.js';
 import { PolicyEnforcer } from '../../../src/node/policy/enforcer.js';
 import { createProxy } from '../../../src/node/proxy/proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { serviceOf } from '../../unit/fuzz/tenant-objects.js';
 import { TwoNodes } from './lab.js';
 
 describe('faulty objects on a node', function () {
@@ -146,6 +147,14 @@ describe('faulty objects on a node', function () {
       await until(async () => (await served()).includes('c/later 10.96.7.30'));
       await client.patch(SERVICES, 'b', 'sctp', 'merge', { spec: { ports: [{ port: 80, protocol: 'TCP' }] } });
       await until(async () => /-d 10\.96\.7\.27\/32 -p tcp/.test(await output('iptables-save')));
+    });
+
+    it("are left out past their namespace's budget, while later ones of other namespaces are served", async () => {
+      for (let i = 0; i < 9; i++) client.seed<Service>(SERVICES, serviceOf('big', i, 200, 490));
+      seed('c/last', {});
+      await until(async () => events.has('big/o8') && (await served()).includes('c/last 10.96.7.31'));
+      assert.match(events.get('big/o0') ?? '', /^NamespaceOverBudget: the Service is not served/);
+      assert.doesNotMatch(await output('iptables-save'), /big\//);
     });
 
     it("have kube-proxy's conntrack timeouts", async () => {

@@ -90,6 +90,21 @@ describe('quarantine rules', () => {
     assert.ok(!skips(records, item(pod('new'), 'scheduler')));
   });
 
+  it('end the first suspension of a namespace when its causes are deleted, and no later one', () => {
+    const incidents = (...states: QuarantineRecord['state'][]) =>
+      states.map((state, n) => recordOf(item(pod(`p${n}`)), { state, sinceMs: n }));
+    const isSuspended = (records: QuarantineRecord[]) => skips(records, item(pod('new')), MINUTE);
+    assert.ok(isSuspended(incidents('quarantined', 'deleted', 'deleted')));
+    assert.ok(!isSuspended(incidents('changed', 'deleted', 'deleted')));
+    assert.ok(isSuspended(incidents('deleted', 'deleted', 'deleted', 'deleted')));
+  });
+
+  it('withdraw no rules on a suspicion alone', () => {
+    const work = { ...item(pod('a'), 'proxy'), ignoresSuspicion: true };
+    assert.ok(!skips([recordOf(work, { state: 'suspected' })], work));
+    assert.ok(skips([recordOf(work)], work));
+  });
+
   it('count one fault that struck several nodes once', () => {
     const records = ['n1', 'n2', 'n3'].map((node) => recordOf(item(pod(node, OWNER)), { node }));
     assert.ok(!skips(records, item(pod('new'))));

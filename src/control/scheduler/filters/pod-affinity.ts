@@ -4,6 +4,7 @@
  */
 import type { AffinityTerm } from '../affinity-term.js';
 import type { ClusterState } from '../cluster-state.js';
+import { addCounts } from '../pod-counter.js';
 import type { PodInfo } from '../pod-info.js';
 import { OK, refuse, type Filter } from './filter.js';
 
@@ -16,8 +17,8 @@ export const podAffinity: Filter = {
   helpedBy: ['node-changed', 'pod-removed', 'pod-placed'],
   prepare(pod, state) {
     const existing = refusedByExisting(pod, state);
-    const anti = pod.antiAffinity.map((term) => domainsOf([term], term, state));
-    const wanted = pod.affinity.map((term) => domainsOf(pod.affinity, term, state));
+    const anti = pod.antiAffinity.flatMap((term) => domainsOf([term], pod, state));
+    const wanted = domainsOf(pod.affinity, pod, state);
     // Nominated pods may bring terms that no placed one has.
     if (existing.size + anti.length + wanted.length + state.nominations.size === 0) return undefined;
     const meansItself = pod.affinity.every((term) => term.matches(pod, state.namespaceLabels));
@@ -35,10 +36,11 @@ export const podAffinity: Filter = {
       },
       shift(other, { labels }, by) {
         for (const domains of [...wanted, ...anti]) if (domains.means(other)) domains.shift(labels, by);
-        for (const term of other.antiAffinity) {
+        for (const term of state.terms.isIgnored(other) ? [] : other.antiAffinity) {
           if (!term.matches(pod, state.namespaceLabels)) continue;
-          let domains = existing.get(term.key);
-          if (!domains) existing.set(term.key, (domains = new Domains(term.topologyKey, NO_COUNTS, () => true)));
+          let domains = existing.get(term.topologyKey);
+          if (!domains)
+            existing.set(term.topologyKey, (domains = new Domains(term.topologyKey, NO_COUNTS, () => true)));
           domains.shift(labels, by);
         }
       },
@@ -79,22 +81,24 @@ class Domains {
   }
 }
 
-/** Topology domains with pods that match all of `terms`, by the topology of `term`. */
-function domainsOf(terms: readonly AffinityTerm[], term: AffinityTerm, state: ClusterState): Domains {
-  const namespace = terms.every((each) => each.namespace === term.namespace) ? term.namespace : undefined;
+/** Topology domains with pods that match all of `terms`, by the topology of each term. */
+function domainsOf(terms: readonly AffinityTerm[], pod: PodInfo, state: ClusterState): Domains[] {
+  const [first] = terms;
+  if (!first) return [];
+  const namespace = terms.every((each) => each.namespace === first.namespace) ? first.namespace : undefined;
   const key = `terms:${terms.map((each) => each.key).join('\n')}`;
   const means = (other: PodInfo) => terms.every((each) => each.matches(other, state.namespaceLabels));
-  const counter = state.matching(namespace, key, means, true);
-  return new Domains(term.topologyKey, counter.inDomains(term.topologyKey, state.topologyVersion), means);
+  const counter = state.matching(namespace, key, means, true, pod.namespace);
+  return [...new Set(terms.map(({ topologyKey }) => topologyKey))].map(
+    (topologyKey) => new Domains(topologyKey, counter.inDomains(topologyKey, state.topologyVersion), means),
+  );
 }
 
-/** By key of the term that placed pods carry. */
+/** By topology key: terms with the same one are summed, so the work for each node does not grow with their number. */
 function refusedByExisting(pod: PodInfo, state: ClusterState): Map<string, Domains> {
-  const out = new Map<string, Domains>();
-  for (const { term, weight, carriers } of state.carriedTerms()) {
-    if (weight !== 0 || !term.matches(pod, state.namespaceLabels)) continue;
-    const counts = carriers.inDomains(term.topologyKey, state.topologyVersion);
-    out.set(term.key, new Domains(term.topologyKey, counts, () => true));
+  const sums = new Map<string, Map<string, number>>();
+  for (const { term, carriers } of state.terms.meaning(pod, true, state.namespaceLabels)) {
+    addCounts(sums, term.topologyKey, carriers.inDomains(term.topologyKey, state.topologyVersion), 1);
   }
-  return out;
+  return new Map([...sums].map(([topologyKey, counts]) => [topologyKey, new Domains(topologyKey, counts, () => true)]));
 }

@@ -16,10 +16,9 @@ export const volumeRestrictions = (view: VolumeLister): Filter => ({
       view.claims.get(namespace, name)?.spec?.accessModes?.includes('ReadWriteOncePod'),
     );
     if (exclusive.length === 0) return undefined;
+    const names = new Set(exclusive);
     const uses = (other: PodInfo) =>
-      other.key !== key &&
-      other.namespace === namespace &&
-      claimNamesOf(other.pod).some((name) => exclusive.includes(name));
+      other.key !== key && other.namespace === namespace && claimNamesOf(other.pod).some((name) => names.has(name));
     // Users on other nodes are in the way too: the volume cannot be mounted twice.
     let left = state.matching(namespace, `claims ${exclusive.join(' ')} not ${key}`, uses, true).total;
     return {

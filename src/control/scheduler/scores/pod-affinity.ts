@@ -2,6 +2,8 @@
  * Preferred inter-pod affinity and anti-affinity, in both directions; a required affinity of a pod that is there counts as a
  * preference of weight 1 for those it means.
  */
+import type { AffinityTerm } from '../affinity-term.js';
+import { addCounts, type PodCounter } from '../pod-counter.js';
 import type { PodInfo } from '../pod-info.js';
 import { MAX_SCORE, type Score } from './score.js';
 
@@ -9,21 +11,20 @@ export const preferredPods: Score = {
   name: 'InterPodAffinity',
   weight: 2,
   score(pod, nodes, { state }) {
-    const parts: { topologyKey: string; weight: number; counts: ReadonlyMap<string, number> }[] = [];
+    const weights = new Map<string, Map<string, number>>();
+    const add = ({ topologyKey }: AffinityTerm, counter: PodCounter, weight: number) =>
+      addCounts(weights, topologyKey, counter.inDomains(topologyKey, state.topologyVersion), weight);
     for (const { term, weight } of pod.preferredPods) {
       const means = (other: PodInfo) => term.matches(other, state.namespaceLabels);
-      const counter = state.matching(term.namespace, `term:${term.key}`, means, true);
-      const counts = counter.inDomains(term.topologyKey, state.topologyVersion);
-      if (counts.size > 0) parts.push({ topologyKey: term.topologyKey, weight, counts });
+      add(term, state.matching(term.namespace, `term:${term.key}`, means, true, pod.namespace), weight);
     }
-    for (const { term, weight, carriers } of state.carriedTerms()) {
-      if (weight === 0 || !term.matches(pod, state.namespaceLabels)) continue;
-      const counts = carriers.inDomains(term.topologyKey, state.topologyVersion);
-      parts.push({ topologyKey: term.topologyKey, weight, counts });
+    for (const { term, weight, carriers } of state.terms.meaning(pod, false, state.namespaceLabels)) {
+      add(term, carriers, weight);
     }
-    if (parts.length === 0) return undefined;
+    if (weights.size === 0) return undefined;
+    const parts = [...weights];
     const sums = Float64Array.from(nodes, ({ labels }) =>
-      parts.reduce((sum, part) => sum + part.weight * (part.counts.get(labels[part.topologyKey] ?? '') ?? 0), 0),
+      parts.reduce((sum, [topologyKey, values]) => sum + (values.get(labels[topologyKey] ?? '') ?? 0), 0),
     );
     return stretched(sums);
   },
