@@ -137,7 +137,8 @@ export class BackupWorld implements BackupActions {
     if (!claim || this.nodes.get(node) !== true) throw new BackupError(`node ${node} does not answer`);
     if (node === claim.writer) return `${volume}@${claim.version}`;
     const count = claim.copies.get(node);
-    const copy = copyToSave(leaseOf(claim), count === undefined ? [] : [{ term: 0, count }], orOutdated);
+    const snapshots = count === undefined ? [] : [{ term: 0, count }];
+    const copy = copyToSave(leaseOf(claim), { snapshots, lineage: [] }, orOutdated);
     if (!copy) throw new BackupError(`node ${node} does not have the volume`);
     return `${volume}@${copy.count}`;
   }

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { STORE_FILE, type Manifest, type SavedVolume, type StoredBackup } from '../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
 import { BackupError, hasBackupCode, type Part } from '../../api/backups/resources.js';
+import { unboundClaim } from '../../api/backups/restored-claims.js';
 import { keyOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
 import { DIRECTORY, requestOf } from '../../api/storage/claims.js';
@@ -74,7 +75,7 @@ function shapesIn(stored: readonly StoredObject[]): Map<string, Shape> {
   return new Map(
     objectsOf<PersistentVolumeClaim>(stored, PERSISTENTVOLUMECLAIMS).map((claim) => [
       keyOf(claim),
-      { bytes: requestOf(claim).value, isDirectory: names.has(claim.spec?.volumeName) },
+      { bytes: requestOf(unboundClaim(claim, undefined)).value, isDirectory: names.has(claim.spec?.volumeName) },
     ]),
   );
 }

@@ -2,6 +2,7 @@
  * A claim that is restored names its BackupRestore as `dataSourceRef`, and stays Pending until its data is on its node. Anybody can write
  * that reference, so it grants nothing: the restore's status says which claims get data. Pure.
  */
+import { grantedOf, requestOf } from '../storage/claims.js';
 import type { PersistentVolumeClaim } from '../types/core-v1.js';
 import { BACKUP_GROUP, BACKUPRESTORES } from './resources.js';
 
@@ -13,6 +14,14 @@ const BINDING_PREFIXES = [
   'volume.kubernetes.io/',
   'volume.beta.kubernetes.io/storage-provisioner',
 ];
+
+/** An expansion that no machine had room for would keep the claim from being restored. */
+function sizeItHad(claim: PersistentVolumeClaim): PersistentVolumeClaim['spec'] {
+  const storage = claim.status?.capacity?.['storage'];
+  if (storage === undefined || grantedOf(claim).compare(requestOf(claim)) >= 0) return {};
+  const { resources } = claim.spec ?? {};
+  return { resources: { ...resources, requests: { ...resources?.requests, storage } } };
+}
 
 /** The claim as before it was bound. With `restore` it waits for its data, and without it gets an empty volume. */
 export function unboundClaim(claim: PersistentVolumeClaim, restore: string | undefined): PersistentVolumeClaim {
@@ -33,7 +42,7 @@ export function unboundClaim(claim: PersistentVolumeClaim, restore: string | und
   return {
     ...claim,
     metadata: { ...metadata, annotations: Object.fromEntries(annotations) },
-    spec: { ...spec, ...(source ? { dataSource: source, dataSourceRef: source } : {}) },
+    spec: { ...spec, ...sizeItHad(claim), ...(source ? { dataSource: source, dataSourceRef: source } : {}) },
     status: { phase: 'Pending' },
   };
 }

@@ -1,14 +1,22 @@
 /** Which snapshot may be saved in place of a volume that this machine does not have. Pure. */
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import { finalSnapshotOf } from '../replicated/lease-plan.js';
+import { finalSnapshotOf, isIncomplete, lineageOf } from '../replicated/lease-plan.js';
+import { isOfOtherTerm, positionOf, type Lineage } from '../replicated/lineage.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from '../replicated/snapshot-number.js';
 
-/** The final copy of a volume that nobody holds has all of its data. Any other is used only if the caller accepts that. */
+/** Any copy but the final one is used only if the caller accepts that. */
 export function copyToSave(
   lease: Lease | undefined,
-  here: readonly SnapshotNumber[],
+  here: { readonly snapshots: readonly SnapshotNumber[]; readonly lineage: Lineage },
   orOutdated: boolean,
 ): SnapshotNumber | undefined {
-  const final = lease && !lease.spec?.holderIdentity ? finalSnapshotOf(lease) : undefined;
-  return here.find((one) => final && compareNumbers(one, final) === 0) ?? (orOutdated ? newestOf(here) : undefined);
+  const isFinal = (number: SnapshotNumber) => lease !== undefined && hasAllData(lease, number, here.lineage);
+  return here.snapshots.find(isFinal) ?? (orOutdated ? newestOf(here.snapshots) : undefined);
+}
+
+/** Not if the volume was released because its pool failed, nor if the number belongs to other data on this disk. */
+function hasAllData(lease: Lease, number: SnapshotNumber, onDisk: Lineage): boolean {
+  const final = lease.spec?.holderIdentity || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
+  if (!final || compareNumbers(number, final) !== 0) return false;
+  return !isOfOtherTerm(lineageOf(lease), positionOf(onDisk, number));
 }

@@ -15,6 +15,9 @@ export const HEADER = {
   directory: 'skein-directory',
 } as const;
 
+/** The largest number in a header. The claim of a plain directory can ask for any size. */
+export const MAX_BYTES = 10 ** 15 - 1;
+
 /** The answer to a PUT says in a Warning header, as the API does, how the volume differs from the archive. */
 export const warningOf = (notes: readonly string[]): string => `299 - "${notes.join('; ')}"`;
 export const notesIn = (warning: string | undefined): string | undefined => warning?.split('"')[1];

@@ -5,7 +5,7 @@ import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { pipeline } from 'node:stream/promises';
 import { BackupError } from '../../../api/backups/resources.js';
 import type { Bytes } from '../../../host/piped-command.js';
-import { ARCHIVES_PATH, HEADER, NO_ROOM, notesIn, TRIAL, UNUSABLE } from '../archives/protocol.js';
+import { ARCHIVES_PATH, HEADER, MAX_BYTES, NO_ROOM, notesIn, TRIAL, UNUSABLE } from '../archives/protocol.js';
 import { checkedArchive } from '../archives/unpack-plan.js';
 
 /** How to reach a node's kubelet port; undefined when no address is known. */
@@ -89,7 +89,10 @@ export async function sendArchive(
   const isTrial = typeof volume !== 'string';
   const headers = {
     [HEADER.archiveBytes]: archiveBytes,
-    ...(isTrial && { [HEADER.volumeBytes]: Math.ceil(volume.bytes), [HEADER.directory]: String(volume.isDirectory) }),
+    ...(isTrial && {
+      [HEADER.volumeBytes]: Math.min(Math.ceil(volume.bytes), MAX_BYTES),
+      [HEADER.directory]: String(volume.isDirectory),
+    }),
   };
   const path = ARCHIVES_PATH + (isTrial ? TRIAL : volume);
   const request = requestTo(kubeletOf, node, { method: 'PUT', path, headers, signal });

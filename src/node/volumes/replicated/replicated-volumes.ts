@@ -247,7 +247,9 @@ export class ReplicatedVolumes implements Receiver {
   /** See `VolumeArchivesDeps`. It gets a name of its own, because replication prunes copies. */
   async frozenCopy(volume: string, orOutdated: boolean, use: (path: string) => Promise<void>): Promise<boolean> {
     await this.informer.synced;
-    const number = copyToSave(this.leaseOf(volume), await this.list(volume), orOutdated);
+    const here = await this.list(volume);
+    const lineage = here.length > 0 ? await this.disk.lineageOf(volume) : [];
+    const number = copyToSave(this.leaseOf(volume), { snapshots: here, lineage }, orOutdated);
     if (!number) return false;
     const snapshots = await this.snapshots();
     const name = `${CLONE}archive-${++this.archives}-${volume}`;

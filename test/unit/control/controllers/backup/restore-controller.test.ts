@@ -101,8 +101,8 @@ describe('a restore', () => {
   });
 
   it('fails if its claims are deleted before they have their data', async () => {
-    const { phase, message = '' } = await restore(
-      async (claim) => void (await h.client.delete(PERSISTENTVOLUMECLAIMS, 'ns', claim)),
+    const { phase, message = '' } = await restore((claim) =>
+      h.client.delete(PERSISTENTVOLUMECLAIMS, 'ns', claim).then(() => undefined),
     );
     assert.equal(phase, 'Failed');
     assert.match(message, /^0 of 2 volumes are restored; claim ns\/one: it was deleted/);

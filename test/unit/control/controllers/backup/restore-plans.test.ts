@@ -82,6 +82,16 @@ describe('the restore of a namespace', () => {
     );
   });
 
+  it('gives a claim the size that it had, not that of an expansion that failed', () => {
+    const [{ object, ...kind } = assert.fail(), volume = assert.fail()] = claim('saved');
+    const sizeOf = (storage: string) => {
+      const spec = { ...(object.spec as object), resources: { requests: { storage } } };
+      const grown = { ...kind, object: { ...object, spec, status: { capacity: { storage: '1Gi' } } } };
+      return (plan([grown, volume]).objects[0] as Json).object.spec.resources.requests.storage;
+    };
+    assert.deepEqual(['1Ei', '1024Mi'].map(sizeOf), ['1Gi', '1024Mi']);
+  });
+
   it('gives a copy its own addresses, images and subjects', () => {
     const service = stored('/services', 'web', {
       spec: { clusterIP: '10.0.0.1', ports: [{ port: 80, nodePort: 30_080 }] },

@@ -12,6 +12,8 @@ import { BackupError, type Part } from '../../../../../src/api/backups/resources
 import { seededRandom } from '../../../../../src/base/random.js';
 import type { Bytes } from '../../../../../src/host/piped-command.js';
 import { ArchiveError } from '../../../../../src/node/volumes/archives/archive-error.js';
+import { copyToSave } from '../../../../../src/node/volumes/archives/final-copy.js';
+import { FINAL_SNAPSHOT, INCOMPLETE, LINEAGE } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import { checkedArchive, UnpackPlan } from '../../../../../src/node/volumes/archives/unpack-plan.js';
 
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
@@ -98,6 +100,21 @@ describe('the archive of a volume', () => {
       }
     }
     assert.ok(refused > 100 * SCALE && refused < 500 * SCALE, `${refused} were refused`);
+  });
+});
+
+describe('the copy of a volume', () => {
+  it('stands in for the volume only if it has all of its data', () => {
+    const number = { term: 3, count: 9 };
+    const isSaved = (annotations = {}, holderIdentity = '', id = 'own') => {
+      const metadata = { annotations: { [FINAL_SNAPSHOT]: '3.9', [LINEAGE]: '3.9/own', ...annotations } };
+      const lease = { metadata, spec: { holderIdentity, leaseTransitions: 3 } };
+      return copyToSave(lease, { snapshots: [number], lineage: [{ ...number, id }] }, false) !== undefined;
+    };
+    assert.deepEqual(
+      [isSaved(), isSaved({}, 'holder'), isSaved({ [INCOMPLETE]: 'true' }), isSaved({}, '', 'other')],
+      [true, false, false, false],
+    );
   });
 });
 
