@@ -17,6 +17,7 @@ import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { isMountPoint } from '../mounts.js';
+import { exportedVolumes } from '../replicated/volume-users.js';
 import { poolWriters } from '../replicated/writers.js';
 import { eraseDirectory, eraseSubvolume, GOING } from '../trash/erase.js';
 import type { Area, Room, Space } from '../trash/trash-disk.js';
@@ -24,7 +25,7 @@ import { BtrfsPool } from './btrfs-pool.js';
 import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
 import { mountDevice, mountFile } from './pool-disk.js';
-import { deviceAt, unmountEverywhere } from './pool-mounts.js';
+import { deviceAt, mountedVolumes, unmountEverywhere } from './pool-mounts.js';
 import { isVolumeName, PoolError, refusesWrites, type VolumePool, type VolumeUse } from './volume-pool.js';
 
 export interface MachinePoolOptions {
@@ -103,7 +104,19 @@ export class MachinePool implements VolumePool {
   async use(name: string): Promise<VolumeUse> {
     const pool = await this.holder(name);
     if (!pool) throw new PoolError('ERR_POOL', `there is no volume ${name} on this machine`);
-    return pool.use(name);
+    try {
+      return await pool.use(name);
+    } catch (error) {
+      if (!(pool instanceof BtrfsPool) || !(await refusesWrites(this.mount))) throw error;
+      // A btrfs that has failed may be unable to read its quotas. That it is read-only matters more than the figures.
+      const { freeBytes, totalBytes } = await spaceAt(this.mount);
+      return {
+        usedBytes: totalBytes - freeBytes,
+        capacityBytes: totalBytes,
+        availableBytes: freeBytes,
+        isReadOnly: true,
+      };
+    }
   }
 
   async checkQuotas(): Promise<void> {
@@ -134,18 +147,21 @@ export class MachinePool implements VolumePool {
   /** Mounts a read-only pool file again. Whoever asks for a volume meanwhile waits. Throws unless it is writable then. */
   async remount(users: PoolUsers): Promise<void> {
     if (await this.isFileReadOnly()) {
-      const volumes = (await readdir(this.subvolumes)).filter(isVolumeName);
-      for (const volume of volumes) await users.unexport(volume);
+      // Nothing here may read the pool: a btrfs that has failed can answer every read with EIO.
+      for (const volume of await exportedVolumes(this.options.root)) await users.unexport(volume);
       const unmounted = (async () => {
-        for (const volume of volumes) await users.kill(volume, await poolWriters(this.mount, volume));
+        for (const volume of new Set(await mountedVolumes(this.mount)))
+          await users.kill(volume, await poolWriters(this.mount, volume));
         await unmountEverywhere(this.deps.command, this.mount);
       })();
       const mounted = Promise.allSettled([unmounted]).then(() => this.openOnce());
       const [unmounting] = await Promise.allSettled([unmounted, this.openWith(mounted)]);
       if (unmounting.status === 'rejected') throw unmounting.reason;
+      await this.open();
       // A runtime that started a container in between has given it an empty directory below the mount point.
       const below = await deviceAt(dirname(this.mount));
-      for (const volume of volumes) await users.kill(volume, ` ${below} [^ ]*/btrfs/volumes/${volume}[/ ]`);
+      for (const volume of (await readdir(this.subvolumes)).filter(isVolumeName))
+        await users.kill(volume, ` ${below} [^ ]*/btrfs/volumes/${volume}[/ ]`);
     }
     await this.open();
     if (await refusesWrites(this.mount)) throw new PoolError('ERR_POOL', 'it is still read-only: see the kernel log');

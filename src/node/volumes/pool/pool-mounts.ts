@@ -1,11 +1,13 @@
 /** Who has the pool's file system mounted. A btrfs that failed can be mounted again only after every mount of it is gone. */
 import { lstat, mkdir, readdir, readFile, readlink, realpath, rmdir, unlink, writeFile } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
-import { PoolError } from './volume-pool.js';
+import { isVolumeName, PoolError } from './volume-pool.js';
 
 interface Mount {
   /** `major:minor`, the same for all mounts of one btrfs. */
   readonly device: string;
+  /** The directory of the file system that is shown. */
+  readonly root: string;
   readonly point: string;
 }
 
@@ -18,6 +20,7 @@ function parseMounts(text: string): Mount[] {
     .filter((words) => words.length > 6)
     .map((words) => ({
       device: words[2] ?? '',
+      root: words[3] ?? '',
       point: (words[4] ?? '').replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8))),
     }));
 }
@@ -54,16 +57,31 @@ async function renew(point: string): Promise<void> {
   await (found.isDirectory() ? mkdir(point, { mode: found.mode }) : writeFile(point, '', { mode: found.mode }));
 }
 
+/** The volumes that any process has mounted. The kernel knows them also when the pool itself can no longer be read. */
+export async function mountedVolumes(mount: string): Promise<string[]> {
+  const device = await deviceAt(mount);
+  const mounts = [...(await ownMounts()), ...(await foreignMounts())].filter((one) => one.device === device);
+  const paths = mounts.map(({ root }) => root.split('/'));
+  return paths.flatMap(([, folder, name = '']) => (folder === 'volumes' && isVolumeName(name) ? [name] : []));
+}
+
 async function holderOf(holds: (mount: Mount) => boolean): Promise<string | undefined> {
+  const pid = (await foreignMounts()).find(holds)?.pid;
+  return pid === undefined ? undefined : `process ${pid} (${(await readOfProcess(pid, 'comm')).trim()})`;
+}
+
+/** A process may end at any moment. */
+const readOfProcess = (pid: string, file: string) => readFile(`/proc/${pid}/${file}`, 'utf8').catch(() => '');
+
+/** The mounts of all other mount namespaces, each with one process that is in it. */
+async function foreignMounts(): Promise<(Mount & { readonly pid: string })[]> {
   const seen = new Set([await readlink('/proc/self/ns/mnt')]);
-  // A process may end at any moment.
-  const read = (pid: string, file: string) => readFile(`/proc/${pid}/${file}`, 'utf8').catch(() => '');
+  const mounts: (Mount & { readonly pid: string })[] = [];
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
     const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(() => undefined);
     if (namespace === undefined || seen.has(namespace)) continue;
     seen.add(namespace);
-    if (parseMounts(await read(pid, 'mountinfo')).some(holds))
-      return `process ${pid} (${(await read(pid, 'comm')).trim()})`;
+    for (const mount of parseMounts(await readOfProcess(pid, 'mountinfo'))) mounts.push({ ...mount, pid });
   }
-  return undefined;
+  return mounts;
 }

@@ -20,7 +20,12 @@ describe('a deleted snapshot', () => {
     for (const name of ['a', 'b']) h.client.seed(NODES, { metadata: { name } });
     h.client.seed(VOLUMESNAPSHOTCONTENTS, {
       metadata: { name: 's', annotations: { [COPIES]: 'a,b' }, finalizers: [CONTENT_FINALIZER] },
-      spec: { driver: SKEIN_DRIVER, deletionPolicy: 'Delete', source: {} },
+      spec: {
+        driver: SKEIN_DRIVER,
+        deletionPolicy: 'Delete',
+        source: {},
+        volumeSnapshotRef: { namespace: 'ns', name: 's' },
+      },
     });
     await h.run(
       snapshotter(
