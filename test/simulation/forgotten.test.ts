@@ -72,6 +72,26 @@ describe('a peer that was away longer than deletions are remembered', function (
     for (const i of [0, 1, 2]) assert.deepEqual(names(i), ['changed', 'deleted-by-one', 'kept'], `p${i}`);
   });
 
+  it('keeps what it wrote when a returning peer joins it, and leaves again before it has caught up', async () => {
+    peer(0).crash({ powerLoss: true });
+    cluster.network.partition([[peer(0).id, peer(2).id], [peer(1).id]]);
+    for (const i of [1, 2]) await cluster.clock.run(() => peer(i).replica.view?.members.length === 1);
+    await create(2, 'own');
+    await remove(1, 'deleted-by-many');
+    await cluster.clock.run(2 * RETENTION_MS);
+    const starting = peer(0).start();
+    await cluster.clock.run(() => peer(2).replica.view?.voters.length === 2);
+    peer(0).crash({ powerLoss: true });
+    await cluster.until(starting);
+    cluster.network.partition([[peer(0).id, peer(1).id], [peer(2).id]]);
+    await cluster.until(peer(0).start());
+    await cluster.clock.run(() => cluster.isSettled([peer(0), peer(1)]));
+    assert.ok(!names(0).includes('own'), 'p0 had not caught up');
+    cluster.network.heal();
+    await cluster.clock.run(() => cluster.isSettled());
+    for (const i of [0, 1, 2]) assert.deepEqual(names(i), ['changed', 'deleted-by-one', 'kept', 'own'], `p${i}`);
+  });
+
   it('is still told of deletions that are remembered', async () => {
     await cut();
     await remove(0, 'deleted-by-many');

@@ -10,6 +10,7 @@
  * | following | promised an epoch | its sequencer dies, or a higher claim asks |
  */
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
+import { CaughtUp } from './caught-up.js';
 import type { ReplicaContext } from './context.js';
 import type { LeaderTerm } from './leader-term.js';
 import { isRevoked } from './revoked-peer.js';
@@ -56,6 +57,7 @@ export class ElectionState {
   private readonly barred = new Set<string>();
   private lastAlive: readonly string[] = [];
   private statesSentMs = 0;
+  private readonly caughtUp = new CaughtUp();
 
   constructor(
     private readonly context: ReplicaContext,
@@ -249,11 +251,13 @@ export class ElectionState {
   /** Who is in step with this peer has what it has. */
   private noteContacts(): void {
     const { view } = this;
-    const { self, storage, stamps } = this.context;
+    const { self, state, storage, stamps } = this.context;
     if (!view?.voters.includes(self) || (this.mode !== 'leading' && !this.isOnLine)) return;
     const alive = this.context.alive();
     const others = view.voters.filter((peer) => peer !== self && alive.includes(peer));
-    if (others.length > 0) storage.noteContacts(others, stamps.next());
+    const heads = others.map((peer) => [peer, this.peerStates.get(peer)?.head] as const);
+    const inStep = this.caughtUp.among(view.epoch, state.head, heads);
+    if (inStep.length > 0) storage.noteContacts(inStep, stamps.next());
   }
 }
 
