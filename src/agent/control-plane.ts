@@ -134,11 +134,12 @@ function roleFactories(
 ): Record<string, RoleFactory> {
   const { clusterCidr, serviceCidr } = identity;
   const unreachable = nodesWithoutKubelet(membership);
+  const hasMajority = () => base.majority.held();
   const silentMs = settings.silentSeconds * 1_000;
   const scoped = (scope: string) => (base.supervisor ? { ...base, supervisor: { ...base.supervisor, scope } } : base);
   return {
     scheduler: (epoch) =>
-      createScheduler({ ...scoped('scheduler'), client: api.clientFor('scheduler', epoch), unreachable }),
+      createScheduler({ ...scoped('scheduler'), client: api.clientFor('scheduler', epoch), unreachable, hasMajority }),
     controllers: (epoch) => {
       const environment = { ...scoped('controllers'), client: api.clientFor('controllers', epoch) };
       const nodes = new Informer<Node>(environment, NODES);

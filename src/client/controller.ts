@@ -12,6 +12,7 @@ import { errorText, type Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { WorkQueue } from './work-queue.js';
 import { isConflict, isNamespaceTerminating } from '../api/errors.js';
+import { NoMajorityError } from './no-majority.js';
 import { queueMetrics, type QueueMetrics } from './queue-metrics.js';
 import { runQueueWorker } from './queue-worker.js';
 import { unsupervised, type Subject, type Supervisor } from './supervisor.js';
@@ -108,6 +109,10 @@ export class Controller implements Service {
       failed: (key, error) => {
         // Nothing can be created in a terminating namespace: retries would go on until it is gone.
         if (this.abort.signal.aborted || (isNamespaceTerminating(error) && key.includes('/'))) return 'drop';
+        if (error instanceof NoMajorityError) {
+          log.debug('reconcile deferred', { controller: this.name, key, reason: error.message });
+          return 'retry';
+        }
         total.inc({ controller: this.name, result: 'error' });
         // A conflict only says that our cache was behind: ordinary, and cured by trying again.
         const level = isConflict(error) ? 'debug' : 'warn';

@@ -2,6 +2,8 @@
 import type { Majority } from '../control/controllers/majority.js';
 
 export class ManualMajority implements Majority {
+  /** See {@link Majority.lacks}. */
+  readonly missing = new Set<string>();
   private readonly listeners = new Set<() => void>();
   private isHeld = true;
   private isReachable = true;
@@ -12,6 +14,10 @@ export class ManualMajority implements Majority {
 
   confirm(): Promise<boolean> {
     return Promise.resolve(this.isHeld && this.isReachable);
+  }
+
+  lacks(node: string): boolean {
+    return this.missing.has(node);
   }
 
   onChange(listener: () => void): () => void {

@@ -36,6 +36,7 @@ import { gatewayStatusController, type GatewayOptions } from './gateway/gateway-
 import { ingressStatusController } from './gateway/ingress-status.js';
 import { flowControlController } from './flowcontrol/controller.js';
 import { garbageCollector } from './garbagecollector/controller.js';
+import { cascadingClient, pruningClient } from './guarded-client.js';
 import { InformerSet } from './informer-set.js';
 import { jobController, type JobOptions } from './job/controller.js';
 import { orphanedJobPodsController } from './job/orphan-pods.js';
@@ -157,16 +158,18 @@ function builtIn(options: ControllersOptions): readonly ResourceRef[] {
 function assemble(environment: ControllerEnvironment, options: ControllersOptions): ServiceGroup {
   const log = environment.log.child({ component: 'controllers' });
   const informers = new InformerSet({ ...environment, log });
-  const deps: SharedDeps = { ...environment, log, informers, events: eventRecorders({ ...environment, log }) };
+  const shared = { ...environment, log, informers, events: eventRecorders({ ...environment, log }) };
+  const deps: SharedDeps = { ...shared, client: pruningClient(environment.client, environment.majority) };
+  const cascading: SharedDeps = { ...shared, client: cascadingClient(environment.client, environment.majority) };
   const liveness = new LeaseLiveness(deps, options.nodeLiveness);
   const controllers: Service[] = [
     lastEvents(deps),
     liveness,
     bootstrapController(deps, options),
-    bootstrapPolicyController(deps),
+    bootstrapPolicyController(cascading),
     clusterRoleAggregationController(deps),
     serviceAccountController(deps, options),
-    serviceAccountTokensController(deps, options),
+    serviceAccountTokensController(cascading, options),
     certificateApproverController(deps, options),
     certificateSignerController(deps, options),
     certificateCleanerController(deps, options.certificateCleaner),
@@ -184,7 +187,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     deploymentController(deps, options.deployment),
     jobController(deps, options.job),
     orphanedJobPodsController(deps),
-    cronJobController(deps, options.cronJob),
+    cronJobController(cascading, options.cronJob),
     ttlAfterFinishedController(deps),
     statefulSetController(deps, options.statefulSet),
     daemonSetController(deps, options.daemonSet),
@@ -199,22 +202,22 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
       : []),
     ...(options.ingress && options.acme ? [acmeController(deps, options.acme)] : []),
     ...(options.loadBalancer ? [loadBalancerController(deps, options.loadBalancer)] : []),
-    namespaceController(deps, {
+    namespaceController(cascading, {
       resources: () => options.deletableResources().filter(({ namespaced }) => namespaced),
       ...(options.emptyRemote ? { emptyRemote: options.emptyRemote } : {}),
     }),
-    garbageCollector(deps, {
+    garbageCollector(cascading, {
       resources: builtIn(options),
       ...(options.customResources ? { customResources: options.customResources } : {}),
     }),
-    customResourceCleanupController(deps, options.customResourceCleanup),
+    customResourceCleanupController(cascading, options.customResourceCleanup),
     resourceQuotaController(deps, { resources: () => options.deletableResources() }),
     persistentVolumeController(deps),
     attachDetachController(deps),
     snapshotDefinitionsController(deps),
     volumeSnapshotController(deps),
     ephemeralVolumeController(deps),
-    ...resourceClaimControllers(deps),
+    ...resourceClaimControllers(cascading),
     claimProtectionController(deps),
     snapshotSourceProtectionController(deps),
     volumeProtectionController(deps),

@@ -5,6 +5,9 @@
 import type { Service } from '../../base/lifecycle.js';
 import { listening } from './listening.js';
 
+/** How soon a step that waits for a majority is considered again. */
+export const MAJORITY_RETRY_MS = 5_000;
+
 export interface Majority {
   /**
    * Whether this partition has a majority, as far as this peer knows. It stays true for some seconds after a partition
@@ -16,6 +19,8 @@ export interface Majority {
    * merge undoes them. Concurrent calls share a round trip. Never rejects: an unknown outcome is false.
    */
   confirm(): Promise<boolean>;
+  /** Whether the node is a registered peer outside this partition. Known sooner than its Node object shows it. */
+  lacks(node: string): boolean;
   /** Calls the listener when {@link held} changes. Returns the function that unsubscribes. */
   onChange(listener: () => void): () => void;
 }

@@ -22,6 +22,8 @@ export interface PreemptionLookups {
   readonly started: (pod: PodInfo) => string | undefined;
   /** Whether the API lately refused to let the pod go: such a one comes last, as one whose budget protects it. */
   readonly isHeld: (pod: PodInfo) => boolean;
+  /** Whether the pod must not be a victim at all. */
+  readonly isExempt?: (pod: PodInfo) => boolean;
   /** Whether the pod is on its way out for one of higher priority. */
   readonly isPreempted: (pod: PodInfo) => boolean;
 }
@@ -114,7 +116,7 @@ function candidatesOf(
 function candidateOn(
   node: NodeInfo,
   search: Search,
-  { started }: PreemptionLookups,
+  { started, isExempt }: PreemptionLookups,
   budgets: BudgetCheck,
 ): Candidate | { readonly reasons: readonly string[] } {
   const { priority } = search.pod;
@@ -122,7 +124,7 @@ function candidateOn(
   if (!room) return { reasons: NO_VICTIMS };
   const verdict = judgeRoom(search.pod, room);
   if (!verdict.ok) return verdict;
-  const lower = [...node.pods.values()].filter((other) => other.priority < priority);
+  const lower = [...node.pods.values()].filter((other) => other.priority < priority && !isExempt?.(other));
   const since = new Map(lower.map((pod) => [pod, started(pod) ?? NOT_YET]));
   const byImportance = (a: PodInfo, b: PodInfo) => b.priority - a.priority || compare(since.get(a), since.get(b));
   lower.sort(byImportance);

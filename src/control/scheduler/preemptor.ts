@@ -11,7 +11,8 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
-import { PODS } from '../../api/resource.js';
+import { controllerOf } from '../../api/object.js';
+import { JOBS, PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
 import type { Client } from '../../client/client.js';
@@ -40,6 +41,13 @@ export interface PreemptorDeps {
   readonly pods: Pick<Lister<Pod>, 'get'>;
   /** With the index `namespace`. */
   readonly budgets: Pick<Lister<PodDisruptionBudget>, 'byIndex'>;
+  readonly hasMajority?: () => boolean;
+}
+
+/** A minority may be making room for a pod that still runs elsewhere. That must not cost a pod for good, or fail a Job. */
+function isIrreplaceable(pod: Pod): boolean {
+  const owner = controllerOf(pod);
+  return owner === undefined || owner.kind === JOBS.kind;
 }
 
 /** Whether the pod's status says that it goes for one of higher priority. */
@@ -69,6 +77,7 @@ export class Preemptor {
       budgets: (namespace) => budgets.byIndex('namespace', namespace),
       started: (info) => this.current(info)?.status?.startTime,
       isHeld: ({ pod }) => (this.held.get(pod.metadata.uid ?? '') ?? 0) > clock.monotonicMs(),
+      isExempt: ({ pod }) => deps.hasMajority?.() === false && isIrreplaceable(pod),
       isPreempted: ({ pod, terminating }) =>
         this.doomed.has(pod.metadata.uid ?? '') || (terminating && isPreemptionVictim(pod)),
     };

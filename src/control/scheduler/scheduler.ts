@@ -54,6 +54,8 @@ export interface SchedulerDeps {
   readonly random: Random;
   /** Names of the nodes known to be dead right now; absent: only taints tell. */
   readonly unreachable?: () => ReadonlySet<string>;
+  /** Whether this partition has a majority of the registered peers; true unless told. */
+  readonly hasMajority?: () => boolean;
 }
 
 const BY_NAMESPACE = { namespace: ({ metadata }: KubeObject) => [metadata.namespace ?? ''] };

@@ -15,6 +15,7 @@ import type { CronJob, CronJobStatus, Job } from '../../../api/types/batch-v1.js
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
+import { MAJORITY_RETRY_MS } from '../majority.js';
 import { BY_CONTROLLER } from '../informer-set.js';
 import { endOf } from '../job/conditions.js';
 import { SeenWrites } from '../seen-writes.js';
@@ -73,9 +74,10 @@ class CronJobReconciler {
     if (!this.writes.allSeen(key)) return { requeueAfterMs: UNSEEN_MS };
     const run = new Run(this.deps, cronJob, this.jobs.byIndex(BY_CONTROLLER, cronJob.metadata.uid ?? ''));
     try {
-      await run.removeOldJobs();
+      const isPruned = await run.removeOldJobs();
       await run.followJobs();
       const nextInMs = await run.startDue();
+      if (!isPruned) return { requeueAfterMs: Math.min(nextInMs ?? Infinity, MAJORITY_RETRY_MS) };
       if (nextInMs !== undefined) return { requeueAfterMs: Math.min(nextInMs, MAX_WAIT_MS) };
     } finally {
       const written = await run.writeStatus();
@@ -109,10 +111,13 @@ class Run {
     }
   }
 
-  async removeOldJobs(): Promise<void> {
+  /** Resolves with false if the history is too long but has to wait for a majority. */
+  async removeOldJobs(): Promise<boolean> {
     const surplus = surplusJobs(this.cronJob, this.jobs);
+    if (surplus.length > 0 && !(await this.deps.majority.confirm())) return false;
     for (const job of surplus) await this.removeJob(job.metadata.name ?? '', job.metadata.uid);
     this.jobs = this.jobs.filter((job) => !surplus.includes(job));
+    return true;
   }
 
   /** Takes finished and vanished Jobs off the list of active ones, and notes when the last one succeeded. */

@@ -160,10 +160,11 @@ class DaemonSetReconciler {
       inBackOff: (node) => this.backOffMs(key, node) > 0,
     };
     const failed = met ? await this.manage(key, input, hashOf(revisions.update)) : undefined;
-    if (met) await this.truncate(set, revisions, pods);
     const { status, requeueAfterMs } = planStatus(input, revisions.collisionCount);
     await this.writeStatus(set, status);
     if (failed) throw failed;
+    // Last, because pruning waits for a majority.
+    if (met) await this.truncate(set, revisions, pods);
     const waits = [requeueAfterMs ?? 0, met ? 0 : this.expectations.remainingMs(key), this.nextFailureMs(key)];
     const coming = waits.filter((wait) => wait > 0);
     if (coming.length > 0) return { requeueAfterMs: Math.min(...coming) };

@@ -131,6 +131,8 @@ class DeploymentReconciler {
       await client.update<ReplicaSet>(REPLICASETS, replicaSet);
       if (from !== to) this.scaled(deployment, replicaSet, from, to);
     }
+    await this.writeStatus(deployment, next.status, next.revision);
+    // Last, because pruning waits for a majority.
     for (const { metadata } of next.remove) {
       const { namespace = '', name = '', uid = '' } = metadata;
       try {
@@ -142,7 +144,6 @@ class DeploymentReconciler {
         if (!isNotFound(error)) throw error;
       }
     }
-    await this.writeStatus(deployment, next.status, next.revision);
   }
 
   /** The revision goes with the status, as upstream: an annotation written by itself would be a new generation. */

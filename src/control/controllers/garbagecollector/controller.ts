@@ -6,18 +6,26 @@
  * another uid is another object) and the object itself was read anew; the delete carries uid and resourceVersion. Owners
  * of kinds that are not collected count as present. A namespaced owner is looked for in the dependent's namespace only;
  * a cluster-scoped object with a namespaced owner is never deleted.
+ *
+ * An absent owner is not always a deleted one. A merge restores the Pods and Nodes that a minority could not reach, so their
+ * dependents wait for a majority. And of an owner that was created on both sides a merge keeps one uid, so dependents with
+ * volume data pass to the surviving owner.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Service } from '../../../base/lifecycle.js';
 import { DEFINITIONS } from '../../../api/customresources/status.js';
 import { isNotFound } from '../../../api/errors.js';
 import type { KubeObject, OwnerReference } from '../../../api/object.js';
-import { EVENTS, groupResourceOf, NAMESPACES, type ResourceRef } from '../../../api/resource.js';
+import { apiVersionOf, EVENTS, groupResourceOf, NAMESPACES, NODES, PODS, type ResourceRef } from '../../../api/resource.js';
+import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import { Informer } from '../../../client/informer.js';
 import type { DeleteOptions } from '../../../client/client.js';
+import { NoMajorityError } from '../../../client/no-majority.js';
 import type { SharedDeps } from '../deps.js';
+import { holdsData, requireMajority } from '../guarded-client.js';
 import { BY_NAMESPACE, BY_OWNER } from '../informer-set.js';
+import { isOutOfReach } from '../presumed-lost.js';
 import { OwnerGraph, type GraphMember, type GraphNode } from './graph.js';
 
 export const FOREGROUND = 'foregroundDeletion';
@@ -30,11 +38,12 @@ export interface GarbageCollectorOptions {
   customResources?(): readonly ResourceRef[];
   /** Objects looked at at once; 10 unless told. */
   readonly workers?: number;
-  /** Owners remembered as absent; 500 unless told. */
+  /** Owners remembered as deleted; 500 unless told. */
   readonly absentLimit?: number;
 }
 
-type OwnerState = 'solid' | 'dangling' | 'waiting';
+/** `successor` is the uid of the object that took the owner's place in a merge. */
+type OwnerState = 'solid' | 'dangling' | 'waiting' | { readonly successor: string };
 
 export function garbageCollector(deps: SharedDeps, options: GarbageCollectorOptions): Service {
   const collector = new GarbageCollector(deps, options);
@@ -52,7 +61,7 @@ export function garbageCollector(deps: SharedDeps, options: GarbageCollectorOpti
 class GarbageCollector {
   readonly controller: Controller;
   private readonly graph: OwnerGraph;
-  /** Uids known to be gone: a uid never comes back. */
+  /** Uids of owners whose deletion was seen, and that no merge is expected to restore. */
   private readonly absent = new Set<string>();
   private readonly custom = new Map<string, GraphMember>();
   private stopped = false;
@@ -82,7 +91,10 @@ class GarbageCollector {
   private listen({ resource, informer }: GraphMember): void {
     informer.addHandler({
       onUpsert: (object, previous) => this.onUpsert({ resource, object }, previous),
-      onDelete: (object) => this.onDelete({ resource, object }),
+      onDelete: (object) => {
+        this.noteDeletion({ resource, object });
+        this.onDelete({ resource, object });
+      },
     });
   }
 
@@ -118,6 +130,7 @@ class GarbageCollector {
 
   private onUpsert(node: GraphNode, previous: KubeObject | undefined): void {
     const { metadata } = node.object;
+    this.absent.delete(metadata.uid ?? '');
     const ownersChanged = !isDeepStrictEqual(metadata.ownerReferences, previous?.metadata.ownerReferences);
     if (previous && previous.metadata.uid !== metadata.uid) this.onDelete({ ...node, object: previous });
     else if (previous && ownersChanged) this.wakeOwners({ ...node, object: previous });
@@ -135,8 +148,14 @@ class GarbageCollector {
     });
   }
 
+  private noteDeletion({ resource, object }: GraphNode): void {
+    const { uid = '' } = object.metadata;
+    if (isSame(resource, NODES) || this.graph.dependentsOf(uid).length === 0) return;
+    const nodes = { get: (_namespace: string, name: string) => this.graph.find(NODES, '', name) as Node | undefined };
+    if (!isSame(resource, PODS) || !isOutOfReach(object as Pod, nodes, this.deps.majority)) this.rememberAbsent(uid);
+  }
+
   private onDelete(node: GraphNode): void {
-    this.rememberAbsent(node.object.metadata.uid ?? '');
     this.wakeDependents(node.object);
     this.wakeOwners(node);
     if (groupResourceOf(node.resource) !== groupResourceOf(NAMESPACES)) return;
@@ -205,6 +224,7 @@ class GarbageCollector {
     for (const owner of live.metadata.ownerReferences ?? []) states.set(owner, await this.stateOf(node, owner));
     const all = [...states.values()];
     if (all.length === 0) return;
+    if (all.some((state) => typeof state === 'object')) return this.passToSuccessors(node, states);
     if (all.includes('solid')) {
       const solid = new Set([...states].flatMap(([owner, state]) => (state === 'solid' ? [owner.uid] : [])));
       if (solid.size < all.length) await this.keepOwners(node, ({ uid }) => solid.has(uid));
@@ -229,21 +249,41 @@ class GarbageCollector {
     return live && live.metadata.uid === object.metadata.uid ? { resource, object: live } : undefined;
   }
 
-  private async stateOf({ resource, object }: GraphNode, owner: OwnerReference): Promise<OwnerState> {
+  private async stateOf(node: GraphNode, owner: OwnerReference): Promise<OwnerState> {
+    const { resource, object } = node;
     if (this.absent.has(owner.uid)) return 'dangling';
     const ownerResource = this.graph.resourceOf(owner);
     if (!ownerResource || (ownerResource.namespaced && !resource.namespaced)) return 'solid';
     const namespace = ownerResource.namespaced ? (object.metadata.namespace ?? '') : '';
     const cached = this.graph.find(ownerResource, namespace, owner.name);
+    const hadMajority = this.deps.majority.held();
     const found =
       cached?.metadata.uid === owner.uid
         ? cached
         : await this.read(ownerResource, { metadata: { namespace, name: owner.name } });
-    if (found?.metadata.uid !== owner.uid) {
-      this.rememberAbsent(owner.uid);
-      return 'dangling';
+    if (found?.metadata.uid === owner.uid) return isWaiting(found) ? 'waiting' : 'solid';
+    // The read has caught up with the deletion, which the informer may have delivered meanwhile.
+    if (this.absent.has(owner.uid)) return 'dangling';
+    if (isSame(ownerResource, PODS) || isSame(ownerResource, NODES)) {
+      const what = `collecting the dependents of ${owner.kind} "${owner.name}"`;
+      if (!hadMajority) throw new NoMajorityError(what);
+      await requireMajority(this.deps.majority, what);
+    } else if (!found) this.rememberAbsent(owner.uid);
+    const isSucceeded = found && !isRecreatedPod(ownerResource, found, object) && this.graph.reaches(node, holdsData);
+    return isSucceeded ? { successor: found.metadata.uid ?? '' } : 'dangling';
+  }
+
+  private async passToSuccessors(node: GraphNode, states: ReadonlyMap<OwnerReference, OwnerState>): Promise<void> {
+    const owners = new Map<string, OwnerReference>();
+    for (const [owner, state] of states) {
+      const uid = typeof state === 'object' ? state.successor : owner.uid;
+      if (!owners.has(uid) || owner.controller) owners.set(uid, { ...owner, uid });
     }
-    return isWaiting(found) ? 'waiting' : 'solid';
+    await this.patch(node, { ownerReferences: [...owners.values()] });
+    const { resource, object } = node;
+    const message = 'Its owner was replaced by another object of the same name, which now owns it; its data is kept';
+    const subject = { apiVersion: apiVersionOf(resource), kind: resource.kind, ...object };
+    this.deps.events('garbage-collector').event(subject, 'Warning', 'OwnerReplaced', message);
   }
 
   private rememberAbsent(uid: string): void {
@@ -294,6 +334,12 @@ class GarbageCollector {
     }
   }
 }
+
+const isSame = (one: ResourceRef, other: ResourceRef) => groupResourceOf(one) === groupResourceOf(other);
+
+/** A StatefulSet reuses the names of its pods, and each new pod must get an empty ephemeral volume. */
+const isRecreatedPod = (resource: ResourceRef, owner: KubeObject, dependent: KubeObject): boolean =>
+  isSame(resource, PODS) && (owner.metadata.creationTimestamp ?? '') >= (dependent.metadata.creationTimestamp ?? '');
 
 /** It goes once its dependents have gone. */
 const isWaiting = ({ metadata }: KubeObject): boolean =>

@@ -65,6 +65,16 @@ export class OwnerGraph {
     );
   }
 
+  /** Whether the object, or any that would be deleted with it, is of such a resource. */
+  reaches(start: GraphNode, matches: (resource: ResourceRef) => boolean): boolean {
+    const found = new Map([[start.object.metadata.uid ?? '', start]]);
+    for (const [uid, { resource }] of found) {
+      if (matches(resource)) return true;
+      for (const dependent of this.dependentsOf(uid)) found.set(dependent.object.metadata.uid ?? '', dependent);
+    }
+    return false;
+  }
+
   /** Whether its namespace is not known. Never so where namespaces do not take part. */
   isHomeless({ resource, object }: GraphNode): boolean {
     const namespaces = this.byResource.get(groupResourceOf(NAMESPACES));

@@ -4,30 +4,34 @@
  * Guarantee: each pod is counted once (see `accounting.ts`), and never more pods are created than are missing, however far
  * the cache lags. After a merge of two sides that both ran a Job, second pods of an index are deleted, indexes whose pods are
  * there count as completed whatever the status says; what a pod did on both sides has happened twice.
+ *
+ * A pod that a minority evicted is replaced but never counted, and a minority fails no Job that has a pod out of its reach.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { BackoffOptions } from '../../../base/backoff.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
-import { JOBS, PODS } from '../../../api/resource.js';
+import { JOBS, NODES, PODS } from '../../../api/resource.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { Job, JobStatus } from '../../../api/types/batch-v1.js';
-import type { Pod } from '../../../api/types/core-v1.js';
+import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import { claim } from '../claim.js';
 import type { SharedDeps } from '../deps.js';
 import { Expectations } from '../expectations.js';
 import { BY_NAMESPACE, candidatesOf } from '../informer-set.js';
-import { isPodReady } from '../pod-state.js';
+import { MAJORITY_RETRY_MS } from '../majority.js';
+import { isPodReady, isPodTerminated } from '../pod-state.js';
+import { isOutOfReach, isPresumedLost } from '../presumed-lost.js';
 import { SeenWrites } from '../seen-writes.js';
 import { account, finish, sameStatus, setNumber, settle } from './accounting.js';
 import { NO_FAILURES, type BackoffRecord } from './backoff.js';
-import { finalType, isFinished, withCondition, type Verdict } from './conditions.js';
+import { finalType, isFinished, verdictOf, withCondition, type Verdict } from './conditions.js';
 import { observe, type Observation } from './observation.js';
 import { COMPLETED, deadlineInMs, isComplete, judge, planPods } from './plan.js';
-import { isIndexed, isManagedHere, isSuspended, isTracked, TRACKING_FINALIZER } from './pod-facts.js';
+import { isIndexed, isManagedHere, isSucceeded, isSuspended, isTracked, TRACKING_FINALIZER } from './pod-facts.js';
 import { COMPONENT, PodControl, releasePod } from './pod-control.js';
 import { podOf } from './pod-template.js';
 import { ReleasedPods } from './released-pods.js';
@@ -63,6 +67,7 @@ class JobReconciler {
   readonly controller: Controller;
   private readonly jobs: Informer<Job>;
   private readonly pods: Informer<Pod>;
+  private readonly nodes: Informer<Node>;
   private readonly expectations: Expectations;
   private readonly writes: SeenWrites<Job>;
   private readonly released = new ReleasedPods();
@@ -75,13 +80,14 @@ class JobReconciler {
   ) {
     this.jobs = deps.informers.of(JOBS);
     this.pods = deps.informers.of(PODS);
+    this.nodes = deps.informers.of(NODES);
     this.expectations = new Expectations(deps.clock, options.expectationTimeoutMs ?? 300_000);
     this.writes = new SeenWrites(deps.clock, this.jobs);
     this.control = new PodControl(deps);
     this.controller = new Controller(deps, {
       name: 'job',
       workers: options.workers ?? 5,
-      waitFor: [this.jobs, this.pods],
+      waitFor: [this.jobs, this.pods, this.nodes],
       reconcile: (key) => this.reconcile(key),
     });
     this.jobs.addHandler({
@@ -150,11 +156,15 @@ class JobReconciler {
     // On an old status, pods that are counted and let go would be missed, and made again.
     if (!this.writes.allSeen(key)) return { requeueAfterMs: UNSEEN_MS };
     const met = this.expectations.met(key);
-    const pods = await this.podsOf(job);
+    const all = await this.podsOf(job);
+    const lost = all.filter((pod) => isPresumedLost(pod) && !isSucceeded(pod));
+    const pods = lost.length > 0 ? all.filter((pod) => !lost.includes(pod)) : all;
+    const keepsLost = await this.releaseLost(key, job, lost);
     const nowMs = this.deps.clock.nowMs();
     const begun = begin(job, nowMs);
     const seen = observe(begun, pods, this.released.of(key), this.backoffs.get(key) ?? NO_FAILURES);
     let verdict = judge(seen, nowMs);
+    if (verdict && !(await this.mayEnd(job, verdict, all))) return { requeueAfterMs: MAJORITY_RETRY_MS };
     let managed: Managed = { active: seen.active.length, ready: seen.ready, terminating: seen.terminating };
     let { status = {} } = begun;
     if (verdict) {
@@ -170,8 +180,33 @@ class JobReconciler {
     await this.writeDown(key, { job: begun, before: job.status }, seen, withNumbers(status, managed), verdict, nowMs);
     if (managed.error && !isNamespaceTerminating(managed.error)) throw managed.error;
     const waits = [managed.waitMs, deadlineInMs(begun, nowMs), met ? undefined : this.expectations.remainingMs(key)];
+    if (keepsLost) waits.push(MAJORITY_RETRY_MS);
     const coming = waits.filter((wait) => wait !== undefined && wait > 0) as number[];
     if (coming.length > 0 && !verdict) return { requeueAfterMs: Math.min(...coming) };
+  }
+
+  /**
+   * Without a majority the finalizer keeps them, as the record that the Job may still be running elsewhere. Resolves with
+   * whether any is kept.
+   */
+  private async releaseLost(key: string, job: Job, lost: readonly Pod[]): Promise<boolean> {
+    const tracked = lost.filter(isTracked);
+    if (tracked.length === 0) return false;
+    if (!job.metadata.deletionTimestamp && !(await this.deps.majority.confirm())) return true;
+    const errors = await Promise.all(tracked.map((pod) => this.release(key, pod)));
+    const error = errors.find((one) => one !== undefined);
+    if (error) throw error;
+    return false;
+  }
+
+  /** A failure is final, and a pod that a minority cannot reach may be running or may have succeeded. */
+  private async mayEnd(job: Job, verdict: Verdict, pods: readonly Pod[]): Promise<boolean> {
+    const { majority } = this.deps;
+    if (finalType(verdict) !== 'Failed' || verdictOf(job) || job.metadata.deletionTimestamp) return true;
+    if (await majority.confirm()) return true;
+    // The partition has just begun, and it is not known yet which nodes are missing.
+    if (majority.held()) return false;
+    return !pods.some((pod) => !isPodTerminated(pod) && isOutOfReach(pod, this.nodes, majority));
   }
 
   private podsOf(job: Job): Promise<Pod[]> {

@@ -36,6 +36,8 @@ export function judge(seen: Observation, nowMs: number): Verdict | undefined {
   const { job, pods, failed, succeededIndexes, failedIndexes } = seen;
   const before = verdictOf(job);
   if (before) return before;
+  // It was completed on the other side of a partition, whose status the merge dropped.
+  if (seen.counted > (job.status?.succeeded ?? 0) && isComplete(seen, 0)) return undefined;
   const fail = (reason: string, message: string): Verdict => ({ type: 'FailureTarget', reason, message });
   const policy = failJobMessage(job, pods);
   if (policy !== undefined) return fail('PodFailurePolicy', policy);

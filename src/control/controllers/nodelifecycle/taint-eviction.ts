@@ -15,15 +15,17 @@ import { isTakenBack, remainingMs, rfc3339 } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
-import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../api/resource.js';
+import { JOBS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../api/resource.js';
 import { hasWriteLease } from '../../../api/storage/attachments.js';
 import { claimNamesOf } from '../../../api/storage/claims.js';
+import type { Job } from '../../../api/types/batch-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NODE } from '../informer-set.js';
 import { listening } from '../listening.js';
 import { isPodTerminated } from '../pod-state.js';
+import { isOutOfReach, PRESUMED_LOST, presumedLostCondition, wouldBeReplaced } from '../presumed-lost.js';
 import { LivenessJudge, type NodeLiveness } from './liveness.js';
 import { patienceLeftMs, type Patience } from './eviction-limits.js';
 import { KEPT, NOT_READY, readyOf, UNREACHABLE } from './plan.js';
@@ -50,12 +52,13 @@ export function taintEvictionController(
   const pods = deps.informers.of<Pod>(PODS);
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const jobs = deps.informers.of<Job>(JOBS);
   const judge = new LivenessJudge(liveness, clock, options.unknownGraceMs ?? 40_000);
   const intervalMs = 1000 / (options.evictionsPerSecond ?? 50);
   /** Pods to be evicted sometime, with when that was first seen, in milliseconds since the epoch. */
   const scheduled = new Map<string, number>();
   let nextEvictionMs = 0;
-  const waitFor = [pods, nodes, claims, volumes];
+  const waitFor = [pods, nodes, claims, volumes, jobs];
   const controller = new Controller(deps, { name: 'taint-eviction', workers: 4, waitFor, reconcile });
   const wakeNode = (name: string) => {
     for (const pod of pods.byIndex(BY_NODE, name)) controller.queue.add(keyOf(pod));
@@ -99,21 +102,31 @@ export function taintEvictionController(
     scheduled.set(key, seenMs);
     const waitMs = Math.max(due - clock.nowMs(), nextEvictionMs - clock.monotonicMs());
     if (waitMs > 0) return { requeueAfterMs: waitMs };
-    const reason = reasonToStay(pod, node, seenMs);
+    const isGuess = await isGuessAbout(pod);
+    const reason = reasonToStay(pod, node, seenMs, isGuess);
     if (reason !== undefined) {
       await keep(pod, reason);
       return { requeueAfterMs: REFUGE_CHECK_MS };
     }
+    // Another worker may have taken the turn while the majority was asked.
+    if (nextEvictionMs > clock.monotonicMs()) return { requeueAfterMs: nextEvictionMs - clock.monotonicMs() };
     nextEvictionMs = clock.monotonicMs() + intervalMs;
-    await evict(pod);
+    await evict(pod, isGuess);
+  }
+
+  /** Only a Job treats a minority's eviction differently, so other pods do not wait for the round trip. */
+  async function isGuessAbout(pod: Pod): Promise<boolean> {
+    const { majority } = deps;
+    return controllerOf(pod)?.kind === JOBS.kind && isOutOfReach(pod, nodes, majority) && !(await majority.confirm());
   }
 
   /** Why the loss of its node does not cost this pod its life; undefined when it does, or something else does. */
-  function reasonToStay(pod: Pod, node: Node, seenMs: number): string | undefined {
+  function reasonToStay(pod: Pod, node: Node, seenMs: number, isGuess: boolean): string | undefined {
     const others = (node.spec?.taints ?? []).filter(({ key }) => key !== NOT_READY && key !== UNREACHABLE);
     const otherDue = evictionMs(pod, others, seenMs, clock.nowMs());
     if (otherDue !== undefined && otherDue <= clock.nowMs()) return undefined;
     if (!controllerOf(pod)) return 'no controller would replace this pod';
+    if (isGuess && !wouldBeReplaced(pod, jobs)) return 'its Job would not retry it, and there is no majority';
     const fits = fitsOn(pod);
     const refuge = nodes.list().some((other) => other !== node && readyOf(other) === 'True' && fits(other));
     return refuge ? undefined : 'no other node may run this pod';
@@ -138,10 +151,11 @@ export function taintEvictionController(
     }
   }
 
-  async function evict(pod: Pod): Promise<void> {
+  async function evict(pod: Pod, isGuess: boolean): Promise<void> {
     const { namespace = '', name = '', uid = '' } = pod.metadata;
     const conditions = pod.status?.conditions ?? [];
-    const others = conditions.filter(({ type }) => type !== 'DisruptionTarget');
+    const others = conditions.filter(({ type }) => type !== 'DisruptionTarget' && type !== PRESUMED_LOST);
+    if (isGuess) others.push(presumedLostCondition(clock.nowMs()));
     const disrupted = {
       type: 'DisruptionTarget',
       status: 'True',
@@ -150,7 +164,7 @@ export function taintEvictionController(
       lastTransitionTime: rfc3339(clock.nowMs()),
     };
     // Once: a deletion may be refused for long, and a write with each try would wake this at once.
-    const isMarked = conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason);
+    const isMarked = conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason) && conditions.some(({ type }) => type === PRESUMED_LOST) === isGuess;
     try {
       if (!isMarked) {
         await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions: [...others, disrupted] } });

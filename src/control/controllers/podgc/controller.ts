@@ -1,15 +1,17 @@
 /**
  * Removes pods that nobody else removes: of nodes that no longer exist, being deleted without ever having had a node, and
- * finished ones beyond a number.
+ * finished ones beyond a number. Without a majority it removes only pods that a controller replaces.
  */
 import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import { NODES, PODS } from '../../../api/resource.js';
+import { JOBS, NODES, PODS } from '../../../api/resource.js';
+import type { Job } from '../../../api/types/batch-v1.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isPodTerminated } from '../pod-state.js';
+import { isPresumedLost, PRESUMED_LOST, presumedLostCondition, wouldBeReplaced } from '../presumed-lost.js';
 
 export interface PodGcOptions {
   /** Finished pods kept; the oldest beyond go. 12,500 unless told; 0 keeps all. */
@@ -26,17 +28,21 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
   const { client, clock } = deps;
   const pods = deps.informers.of<Pod>(PODS);
   const nodes = deps.informers.of<Node>(NODES);
+  const jobs = deps.informers.of<Job>(JOBS);
   const missingSince = new Map<string, number>();
-  const controller = new Controller(deps, { name: 'podgc', waitFor: [pods, nodes], reconcile });
+  const controller = new Controller(deps, { name: 'podgc', waitFor: [pods, nodes, jobs], reconcile });
   controller.queue.add(KEY);
 
   async function reconcile(): Promise<ReconcileResult> {
     const all = pods.list();
     const errors: unknown[] = [];
-    for (const pod of [...surplusTerminated(all), ...unscheduledTerminating(all)]) {
+    const surplus = surplusTerminated(all);
+    const orphans = await orphaned(all);
+    const hasMajority = surplus.length + orphans.length > 0 && (await deps.majority.confirm());
+    for (const pod of [...(hasMajority ? surplus : []), ...unscheduledTerminating(all)]) {
       await attempt(() => remove(pod), errors);
     }
-    for (const pod of await orphaned(all)) await attempt(() => removeOrphan(pod), errors);
+    for (const pod of orphans) await attempt(() => (hasMajority ? removeOrphan(pod) : presumeLost(pod)), errors);
     if (errors.length > 0) deps.log.warn('some pods could not be removed', { count: errors.length });
     return { requeueAfterMs: options.periodMs ?? 20_000 };
   }
@@ -90,6 +96,15 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
       const status = { ...pod.status, phase: 'Failed' as const, conditions: [...others, condition] };
       await client.updateStatus<Pod>(PODS, { ...pod, status });
     }
+    await remove(pod);
+  }
+
+  /** The Node was deleted without a majority, so a merge may bring it back with its pods. */
+  async function presumeLost(pod: Pod): Promise<void> {
+    if (isPodTerminated(pod) || isPresumedLost(pod) || !wouldBeReplaced(pod, jobs)) return;
+    const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== PRESUMED_LOST);
+    const conditions = [...others, presumedLostCondition(clock.nowMs())];
+    await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions } });
     await remove(pod);
   }
 

@@ -67,6 +67,8 @@ export function registryImagesController(deps: SharedDeps, retentionDays: number
     if (records.length === 0) return;
     const plan = planCollection(records, workloads(), clock.nowMs(), retentionDays * 86_400_000 || Infinity);
     for (const map of plan.usedAgain) await mark(map, null);
+    // The other side of a partition may be using an image that nothing refers to here.
+    if (!deps.majority.held()) return { requeueAfterMs: INTERVAL_MS };
     for (const map of plan.unused) await mark(map, rfc3339(clock.nowMs()));
     // A push that came in between fails the precondition.
     for (const {

@@ -3,6 +3,7 @@ import { compareText } from '../../../base/text-order.js';
 import type { DeepReadonly } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { isPodReady, maxRestarts, readySinceMs } from '../pod-state.js';
+import { isStandIn } from '../presumed-lost.js';
 
 export const POD_DELETION_COST = 'controller.kubernetes.io/pod-deletion-cost';
 
@@ -39,6 +40,8 @@ function compare(a: ReadonlyPod, b: ReadonlyPod, rank: (pod: ReadonlyPod) => num
     phaseOf(a) - phaseOf(b) ||
     Number(ready) - Number(isPodReady(b)) ||
     deletionCost(a) - deletionCost(b) ||
+    // Not upstream: after a merge the original keeps its work and its ephemeral volumes.
+    Number(isStandIn(b)) - Number(isStandIn(a)) ||
     rank(b) - rank(a) ||
     (ready ? ageBucket(readySinceMs(a), nowMs) - ageBucket(readySinceMs(b), nowMs) : 0) ||
     maxRestarts(b) - maxRestarts(a) ||

@@ -7,6 +7,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { ResourceClaim, ResourceClaimConsumerReference } from '../../../api/types/resource-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
+import { requireMajority } from '../guarded-client.js';
 import { claimKeysOf, indexOf, isDone } from './claim-users.js';
 
 export function claimReleaseController(deps: SharedDeps): Controller {
@@ -55,6 +56,11 @@ export function claimReleaseController(deps: SharedDeps): Controller {
     let claim = claims.get(namespace, name);
     if (!claim) return;
     const { allocation, reservedFor = [] } = claim.status ?? {};
+    const owner = controllerOf(claim);
+    const pod = owner?.kind === 'Pod' ? pods.get(namespace, owner.name) : undefined;
+    // A merge may restore the pod. If it is certainly gone, the garbage collector deletes the claim.
+    if (owner?.kind === 'Pod' && !pod && allocation && !claim.metadata.deletionTimestamp)
+      await requireMajority(deps.majority, 'releasing the devices of a missing pod');
     const kept = [];
     // Reservations without an allocation can only come from a merge.
     for (const consumer of allocation ? reservedFor : []) if (!(await isOver(namespace, consumer))) kept.push(consumer);
@@ -71,8 +77,6 @@ export function claimReleaseController(deps: SharedDeps): Controller {
       const metadata = { ...claim.metadata, finalizers: finalizers.filter((one) => one !== CLAIM_FINALIZER) };
       await client.update<ResourceClaim>(RESOURCECLAIMS, { ...claim, metadata });
     }
-    const owner = controllerOf(claim);
-    const pod = owner?.kind === 'Pod' ? pods.get(namespace, owner.name) : undefined;
     if (kept.length > 0 || deletionTimestamp || !pod || pod.metadata.uid !== owner?.uid || !isDone(pod)) return;
     await client.delete(RESOURCECLAIMS, namespace, name, { preconditions: { uid } }).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
