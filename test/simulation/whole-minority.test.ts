@@ -159,7 +159,8 @@ describe('a minority of whole agents', function () {
 
   it('counts no failure for an eviction that stands, when neither side had a majority', async () => {
     await found(2);
-    for (const i of [0, 1]) await create(peer(0), JOBS, `j${i}`, { spec: jobSpec(`j${i}`, peer(i), { backoffLimit: 1 }) });
+    for (const i of [0, 1])
+      await create(peer(0), JOBS, `j${i}`, { spec: jobSpec(`j${i}`, peer(i), { backoffLimit: 1 }) });
     await until('both pods run', () => running(peer(1), 'j0').length + running(peer(1), 'j1').length === 2);
     cutOff(peer(0));
     await run(60_000);
@@ -178,7 +179,9 @@ describe('a minority of whole agents', function () {
     await run(30_000);
     const web = await create(last, DEPLOYMENTS, 'web', { spec: deploymentSpec('web', podSpec(last)) });
     const claim = await create(last, PERSISTENTVOLUMECLAIMS, 'data', { spec: CLAIM }, web);
-    await create(last, DEPLOYMENTS, 'api', { spec: { ...deploymentSpec('api', podSpec(last)), revisionHistoryLimit: 0 } });
+    await create(last, DEPLOYMENTS, 'api', {
+      spec: { ...deploymentSpec('api', podSpec(last)), revisionHistoryLimit: 0 },
+    });
     await create(last, JOBS, 'job', { spec: jobSpec('job', last, { backoffLimit: 0, ttlSecondsAfterFinished: 0 }) });
     const jobTemplate = { spec: jobSpec('cron', last, { activeDeadlineSeconds: 5 }) };
     await create(last, CRONJOBS, 'cron', { spec: { schedule: '* * * * *', failedJobsHistoryLimit: 0, jobTemplate } });
@@ -189,7 +192,8 @@ describe('a minority of whole agents', function () {
     const rollout = { spec: { template: { metadata: { annotations: { version: '2' } } } } };
     await cluster.sim.until(cluster.clientOf(last).patch(DEPLOYMENTS, NAMESPACE, 'api', 'merge', rollout));
     await run(140_000);
-    const failed = () => list(last, JOBS).filter(({ metadata }) => conditions(last, metadata.name ?? '').includes('Failed'));
+    const failed = () =>
+      list(last, JOBS).filter(({ metadata }) => conditions(last, metadata.name ?? '').includes('Failed'));
     assert.deepEqual(running(last, 'web'), []);
     assert.ok(failed().length >= 3, 'the Job and two runs of the CronJob have failed, and are kept');
     assert.equal(list(last, REPLICASETS).length, 2);
@@ -206,7 +210,10 @@ describe('a minority of whole agents', function () {
     await run(20_000);
     const claims: KubeObject[] = [];
     // Each side is once the first to create the owner. One claim is owned indirectly.
-    for (const [owner, sides] of [['a', [0, 2]], ['b', [2, 0]]] as const) {
+    for (const [owner, sides] of [
+      ['a', [0, 2]],
+      ['b', [2, 0]],
+    ] as const) {
       for (const side of sides) {
         const top = await create(peer(side), CONFIGMAPS, owner, {});
         const direct = owner === 'a' ? top : await create(peer(side), CONFIGMAPS, `between-${side}`, {}, top);

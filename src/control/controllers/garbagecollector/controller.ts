@@ -16,7 +16,15 @@ import type { Service } from '../../../base/lifecycle.js';
 import { DEFINITIONS } from '../../../api/customresources/status.js';
 import { isNotFound } from '../../../api/errors.js';
 import type { KubeObject, OwnerReference } from '../../../api/object.js';
-import { apiVersionOf, EVENTS, groupResourceOf, NAMESPACES, NODES, PODS, type ResourceRef } from '../../../api/resource.js';
+import {
+  apiVersionOf,
+  EVENTS,
+  groupResourceOf,
+  NAMESPACES,
+  NODES,
+  PODS,
+  type ResourceRef,
+} from '../../../api/resource.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import { Informer } from '../../../client/informer.js';

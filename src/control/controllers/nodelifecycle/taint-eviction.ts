@@ -41,6 +41,8 @@ export interface TaintEvictionOptions extends Patience {
 
 /** How often it is looked whether there is a place for a pod of a lost node now, in milliseconds. */
 const REFUGE_CHECK_MS = 5_000;
+/** The node lifecycle controller removes the taint of a node that is back within this time. */
+const STALE_TAINT_MS = 5_000;
 
 export function taintEvictionController(
   deps: SharedDeps,
@@ -58,6 +60,7 @@ export function taintEvictionController(
   /** Pods to be evicted sometime, with when that was first seen, in milliseconds since the epoch. */
   const scheduled = new Map<string, number>();
   let nextEvictionMs = 0;
+  let livenessChangedMs = clock.monotonicMs();
   const waitFor = [pods, nodes, claims, volumes, jobs];
   const controller = new Controller(deps, { name: 'taint-eviction', workers: 4, waitFor, reconcile });
   const wakeNode = (name: string) => {
@@ -102,6 +105,7 @@ export function taintEvictionController(
     scheduled.set(key, seenMs);
     const waitMs = Math.max(due - clock.nowMs(), nextEvictionMs - clock.monotonicMs());
     if (waitMs > 0) return { requeueAfterMs: waitMs };
+    if (hasStaleTaint(node)) return { requeueAfterMs: STALE_TAINT_MS };
     const isGuess = await isGuessAbout(pod);
     const reason = reasonToStay(pod, node, seenMs, isGuess);
     if (reason !== undefined) {
@@ -112,6 +116,13 @@ export function taintEvictionController(
     if (nextEvictionMs > clock.monotonicMs()) return { requeueAfterMs: nextEvictionMs - clock.monotonicMs() };
     nextEvictionMs = clock.monotonicMs() + intervalMs;
     await evict(pod, isGuess);
+  }
+
+  /** Right after a merge, the nodes of the other side still have the taint that this side gave them. */
+  function hasStaleTaint({ metadata, spec }: Node): boolean {
+    const isTainted = spec?.taints?.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
+    const isRecent = clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
+    return isRecent && isTainted === true && liveness.isAlive(metadata.name ?? '') === true;
   }
 
   /** Only a Job treats a minority's eviction differently, so other pods do not wait for the round trip. */
@@ -164,7 +175,9 @@ export function taintEvictionController(
       lastTransitionTime: rfc3339(clock.nowMs()),
     };
     // Once: a deletion may be refused for long, and a write with each try would wake this at once.
-    const isMarked = conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason) && conditions.some(({ type }) => type === PRESUMED_LOST) === isGuess;
+    const isMarked =
+      conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason) &&
+      conditions.some(({ type }) => type === PRESUMED_LOST) === isGuess;
     try {
       if (!isMarked) {
         await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions: [...others, disrupted] } });
@@ -211,7 +224,12 @@ export function taintEvictionController(
   function event(pod: Pod, message: string): void {
     deps.events('taint-eviction-controller').event(pod, 'Normal', 'TaintManagerEviction', message);
   }
-  return listening(controller, () => liveness.onChange(wakeNode));
+  return listening(controller, () =>
+    liveness.onChange((name) => {
+      livenessChangedMs = clock.monotonicMs();
+      wakeNode(name);
+    }),
+  );
 }
 
 /** Whether it was marked as one that stays with its lost node. */
