@@ -11,7 +11,7 @@ import { applyOperation, type Register } from '../federation/lease/register.js';
 import { answerLeases } from '../federation/lease/witness.js';
 import { protectionPart } from '../federation/protection/part.js';
 import { overriding } from '../node/runtime/overriding.js';
-import { RuntimeError } from '../node/runtime/runtime.js';
+import { RuntimeError, type Runtime } from '../node/runtime/runtime.js';
 import { WholeCluster, type Extension, type ExtensionParts, type WholeClusterOptions } from './sim-agent.js';
 import { SimClock, type PeerClock } from './sim-clock.js';
 import { SimInternet, SimLinks } from './sim-links.js';
@@ -38,12 +38,12 @@ export interface SimSite extends Pick<WholeCluster, 'sim' | 'machines'> {
 }
 
 /** Kills containers at their deadline, whatever the agent does. */
-class SimGuard {
+export class SimGuard {
   private readonly holds = new Map<string, { readonly untilMs: number; readonly ids: readonly string[] }>();
 
   constructor(
     private readonly clock: SimClock,
-    private readonly machine: SimMachine,
+    private readonly machine: { readonly runtime: Pick<Runtime, 'list'> & { crash(id: string): void } },
   ) {}
 
   async check(): Promise<void> {
@@ -67,6 +67,18 @@ class SimGuard {
       return Promise.resolve(hold && hold.untilMs - this.clock.monotonicMs());
     },
     endedAtMs: () => Promise.resolve(0),
+  });
+}
+
+/** A witness's process. `registers` is its disk. */
+export function serveRegisters(links: SimLinks, registers: Map<string, Register>): void {
+  answerLeases(links, {
+    apply: (key, caller, operation) => {
+      const outcome = applyOperation(registers.get(key), caller, operation);
+      if (outcome.register) registers.set(key, outcome.register);
+      else registers.delete(key);
+      return Promise.resolve(outcome);
+    },
   });
 }
 
@@ -111,14 +123,7 @@ export class SimFederation {
   startWitness(): void {
     if (this.witness) return;
     this.witness = this.clock.skewed();
-    answerLeases(new SimLinks(this.internet, WITNESS, WITNESS, this.witness), {
-      apply: (key, caller, operation) => {
-        const outcome = applyOperation(this.registers.get(key), caller, operation);
-        if (outcome.register) this.registers.set(key, outcome.register);
-        else this.registers.delete(key);
-        return Promise.resolve(outcome);
-      },
-    });
+    serveRegisters(new SimLinks(this.internet, WITNESS, WITNESS, this.witness), this.registers);
   }
 
   killWitness(): void {

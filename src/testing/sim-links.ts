@@ -54,6 +54,8 @@ export class SimLinks implements Links {
   readonly handlers = new Map<string, RequestHandler>();
   private readonly links: readonly SimLink[];
   private aliveAtMs: number;
+  private readonly listeners = new Set<() => void>();
+  private grants = '';
 
   constructor(
     readonly internet: SimInternet,
@@ -70,6 +72,9 @@ export class SimLinks implements Links {
     clock.interval(HEARTBEAT_MS, () => {
       this.aliveAtMs = internet.clock.monotonicMs();
       for (const link of this.links) link.listen();
+      const before = this.grants;
+      this.grants = this.links.map(({ accepted }) => accepted.join()).join('|');
+      if (before !== '' && before !== this.grants) for (const listener of this.listeners) listener();
     });
   }
 
@@ -86,8 +91,9 @@ export class SimLinks implements Links {
     return this.links.find((link) => link.name === name);
   }
 
-  onChange(): () => void {
-    return () => undefined;
+  onChange(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
   }
 
   onRequest(method: string, handler: RequestHandler): () => void {

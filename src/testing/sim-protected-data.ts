@@ -62,7 +62,11 @@ export class SimRows {
         Promise.resolve(
           images.filter((image) => !image.startsWith('app:')).map((image) => `image ${image} is missing`),
         ),
-      release: () => done,
+      release: () => {
+        // Epochs begin again in the next protection.
+        [this.copy, this.homeEpoch, this.keptEpoch] = [undefined, 0, 0];
+        return done;
+      },
     };
   }
 }

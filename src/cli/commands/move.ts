@@ -47,7 +47,10 @@ export function configure(command: Command, context: CliContext): void {
     .action((namespace: string, flags: Flags) => move(namespace, flags, context));
 }
 
-function planFor(protection: Protection, { to, abort, force = false }: Flags): Plan {
+export function planFor(
+  protection: Protection,
+  { to, abort, force = false }: Pick<Flags, 'to' | 'abort' | 'force'>,
+): Plan {
   const { metadata, spec, status } = protection;
   const isHome = status?.role === 'Home';
   const runsHere = { isDone: isServing, result: 'runs in this cluster' };

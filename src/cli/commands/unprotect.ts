@@ -1,7 +1,8 @@
 /** `skein unprotect`: ends the protection of a namespace. It keeps running where it is. */
 import type { Command } from 'commander';
 import { isNotFound } from '../../api/errors.js';
-import { PROTECTION_FINALIZER, PROTECTIONS } from '../../api/federation/protection.js';
+import { PROTECTION_FINALIZER, PROTECTIONS, type Protection } from '../../api/federation/protection.js';
+import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
@@ -26,27 +27,34 @@ export function configure(command: Command, context: CliContext): void {
     .action((namespace: string, flags: Flags) => unprotect(namespace, flags, context));
 }
 
-async function unprotect(namespace: string, flags: Flags, context: CliContext): Promise<void> {
-  const timeoutMs = durationOf('--timeout', flags.timeout);
-  const { client } = await connect(flags, context);
-  const { metadata, spec, status } = await requireProtection(client, namespace);
-  if (status?.role === 'Standby' && !flags.force) {
+export async function endProtection(client: Client, protection: Protection, force: boolean): Promise<void> {
+  const { metadata, spec, status } = protection;
+  const { name: namespace = '' } = metadata;
+  if (status?.role === 'Standby' && !force) {
     throw new CliError(
       `this cluster is the standby: run the command in cluster ${spec.peer}, or add --force to drop the copy here`,
     );
   }
-  if (flags.force && status?.role === 'Home' && status.phase !== 'Active') {
+  if (force && status?.role === 'Home' && status.phase !== 'Active') {
     throw new CliError(
       `the namespace is moving, and its objects would be left behind: run "skein move ${namespace} --abort" first`,
     );
   }
   await client.delete(PROTECTIONS, '', namespace);
-  if (flags.force) {
+  if (force) {
     const finalizers = (metadata.finalizers ?? []).filter((one) => one !== PROTECTION_FINALIZER);
     await client.patch(PROTECTIONS, '', namespace, 'merge', { metadata: { finalizers } }).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
     });
   }
+}
+
+async function unprotect(namespace: string, flags: Flags, context: CliContext): Promise<void> {
+  const timeoutMs = durationOf('--timeout', flags.timeout);
+  const { client } = await connect(flags, context);
+  const protection = await requireProtection(client, namespace);
+  const { metadata, spec, status } = protection;
+  await endProtection(client, protection, flags.force === true);
   const isGone = async () => (await findProtection(client, namespace))?.metadata.uid !== metadata.uid;
   if (!(await pollUntil(context, timeoutMs, isGone))) {
     throw new CliError(
@@ -54,4 +62,8 @@ async function unprotect(namespace: string, flags: Flags, context: CliContext): 
     );
   }
   context.stdout.write(`protection "${namespace}" deleted\n`);
+  if (flags.force && status?.role === 'Home')
+    context.stderr.write(
+      `If cluster ${spec.peer} returns, run "skein unprotect ${namespace} --force" there too. It may start the namespace if it cannot learn that the protection has ended.\n`,
+    );
 }

@@ -7,6 +7,7 @@ import { FENCING_NAMESPACE, stateLeaseName } from '../../api/federation/fencing.
 import {
   PROTECTION_FINALIZER,
   PROTECTIONS,
+  roleOf,
   STANDBY_READY,
   type Protection,
   type ProtectionCondition,
@@ -17,7 +18,7 @@ import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { createEventRecorder } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
 import { install } from '../definitions.js';
-import { CALL_TIMEOUT_MS, callRegister } from '../lease/lease-calls.js';
+import { CALL_TIMEOUT_MS } from '../lease/lease-calls.js';
 import { PermitIssuer } from '../lease/permit-issuer.js';
 import { findLease, registerKey, registerLeaseName } from '../lease/register-store.js';
 import type { Links } from '../links/link.js';
@@ -26,12 +27,14 @@ import { accept } from './acceptance.js';
 import { REPORT_MS } from './contacts.js';
 import type { ProtectedData } from './data.js';
 import { PROTECTION_DEFINITION } from './definition.js';
-import { find } from './exporter.js';
+import { endingsController, recordEnding } from './endings.js';
+import { Exporter, find } from './exporter.js';
 import { OFFERS_METHOD, parseOffers } from './messages.js';
 import { ProtectionMetrics } from './metrics.js';
 import { deleteBundles } from './objects/bundle.js';
+import { sweep } from './objects/sweep.js';
 import { Protector } from './protector.js';
-import { STATE_OF, stateIn, writeState, type State } from './state.js';
+import { confirmMajority, STATE_OF, stateIn, writeState, type State } from './state.js';
 
 /** The first state of a protection, or why it cannot begin. */
 function firstState({ metadata, spec }: Protection, links: Links, nowMs: number): State | string {
@@ -160,13 +163,16 @@ export function protectionController(environment: FederationEnvironment, data: P
   async function cleanUp(namespace: string, lease: Lease): Promise<ReconcileResult | void> {
     const state = stateIn(lease);
     const { id, peerId, witnessId, phase, epoch, ended } = state;
+    await confirmMajority(client);
+    if (witnessId !== undefined && roleOf(phase) === 'Home')
+      await recordEnding(client, { namespace, id, peerId, witnessId, epoch, isAgreed: ended === true });
+    // The other cluster is the home, so what is left here must not start when the fence is lifted.
+    if (phase === 'Demoting' && state.fenced) {
+      const saved = state.complete ? await new Exporter(client, namespace).load(state) : undefined;
+      if (saved && (await sweep(client, namespace, saved.objects)) !== undefined) return { requeueAfterMs: 1_000 };
+    }
     // Nobody grants permits any more, and the rest may take longer than they last.
     if (state.fenced) await writeState(client, namespace, { ...state, fenced: undefined }, lease);
-    const third = links.list().find(({ clusterId }) => clusterId === witnessId);
-    // A cluster that has not heard of the end must neither take the lease nor renew an earlier epoch, so the record stays for it.
-    const operation = ended ? ({ type: 'remove' } as const) : ({ type: 'renew', epoch, armed: false } as const);
-    if (third && phase === 'Active')
-      await callRegister(third, { namespace, id, peer: peerId, operation }).catch(() => undefined);
     if ((await data.release(namespace)) !== undefined) return { requeueAfterMs: 1_000 };
     // In these phases the stored objects may be the only ones.
     if (phase === 'Active' || phase === 'Dormant')
@@ -193,5 +199,15 @@ export function protectionController(environment: FederationEnvironment, data: P
       for (const namespace of protectors.keys()) metrics.hide(namespace);
     },
   };
-  return new ServiceGroup('protection', [protections, states, runners, issuer, installer, controller, acceptor], log);
+  const services = [
+    protections,
+    states,
+    runners,
+    issuer,
+    installer,
+    controller,
+    acceptor,
+    endingsController(environment),
+  ];
+  return new ServiceGroup('protection', services, log);
 }

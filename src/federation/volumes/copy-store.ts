@@ -18,6 +18,7 @@ import type { MachinePool } from '../../node/volumes/pool/machine-pool.js';
 import { checkVolumeName } from '../../node/volumes/pool/volume-pool.js';
 import { sendSnapshot, snapshotRemover } from '../../node/volumes/replicated/subvolumes.js';
 import { writeBack } from '../../node/volumes/write-back.js';
+import type { Disposal, Trash } from '../../node/volumes/trash/trash.js';
 import { receiveConfined } from './confined-receiver.js';
 import { isSnapshotId, type ClaimName, type CopyOperations, type Difference, type Take } from './node-protocol.js';
 
@@ -26,6 +27,7 @@ export interface CopyStoreDeps {
   readonly random: Random;
   readonly command: Command;
   readonly pool: MachinePool;
+  readonly trash: Pick<Trash, 'putSnapshot'>;
   /** `absent` also when another node may have written to it since; `used` while a pod has it. */
   readonly stateOf: (volume: string) => Promise<'absent' | 'idle' | 'used'>;
 }
@@ -37,6 +39,18 @@ interface Entry {
 }
 
 type Request<Name extends keyof CopyOperations> = Parameters<CopyOperations[Name]>[0];
+
+const REPLACED: Disposal = {
+  cause: 'set-aside',
+  reason: 'ReplacedCopy',
+  note: 'A copy for a linked cluster. The home sent data that does not continue it.',
+};
+/** Copies are dropped only after their claim was deleted, their protection was ended, or another node got them. */
+const DROPPED: Disposal = {
+  cause: 'deleted',
+  reason: 'LinkedCopyDropped',
+  note: 'A copy for a linked cluster that this node no longer has to keep.',
+};
 
 const INDEX = 'index.json';
 const TIMEOUT_MS = 60_000;
@@ -108,6 +122,7 @@ export class CopyStore implements CopyOperations {
         await this.sweep(directory, entries);
         throw error;
       }
+      if (entries[0]?.id !== base) await this.setAside(name, entries[0], REPLACED);
       await this.keepOnly(directory, [{ id, takenMs }]);
     });
   }
@@ -117,6 +132,7 @@ export class CopyStore implements CopyOperations {
     const takenMs = this.deps.clock.nowMs() - ageMs;
     return this.change(name, async (directory, entries) => {
       if (!entries.some((entry) => entry.id === id)) throw new Error('the snapshot is no longer there');
+      if (entries[0]?.id !== id) await this.setAside(name, entries[0], REPLACED);
       await this.keepOnly(directory, [{ id, takenMs }]);
     });
   }
@@ -137,11 +153,21 @@ export class CopyStore implements CopyOperations {
     const { root } = await this.deps.pool.btrfs();
     const present = await readdir(join(root, 'linked', namespace)).catch(orEmpty);
     for (const claim of present.filter((one) => !claims.includes(one))) {
-      await this.change({ namespace, claim }, async (directory) => {
+      await this.change({ namespace, claim }, async (directory, [newest]) => {
+        await this.setAside({ namespace, claim }, newest, DROPPED);
         await this.keepOnly(directory, []);
         await rm(directory, { recursive: true });
       });
     }
+  }
+
+  /** Moves a received copy to the trash. A snapshot that was taken here is only an older state of a volume that is here. */
+  private async setAside(name: ClaimName, entry: Entry | undefined, disposal: Disposal): Promise<void> {
+    if (!entry) return;
+    const path = pathIn(this.directoryOf(name), entry.id);
+    if ((await this.show(path)).get('Received UUID')?.length !== 36) return;
+    const claim = { namespace: name.namespace, name: name.claim };
+    await this.deps.trash.putSnapshot(path, name.claim, { ...disposal, claim });
   }
 
   private directoryOf({ namespace, claim }: ClaimName): string {
