@@ -5,10 +5,15 @@ import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { isNotFound } from '../../api/errors.js';
 import { rangeText } from '../../base/version-range.js';
+import { addLeavingOptions, departureOfPeer, uncordon, type LeavingFlags } from '../leaving/departure.js';
 import { columns } from '../printers/columns.js';
 import { connectToStaying } from '../staying-peer.js';
 import type { ClusterStatus } from './status.js';
 import { demote, promote } from '../role-change.js';
+
+interface RemoveFlags extends ConnectionFlags, LeavingFlags {
+  readonly force?: boolean;
+}
 
 const PATH = '/skein/v1/peers';
 
@@ -17,15 +22,16 @@ export function configure(command: Command, context: CliContext): void {
     (flags: ConnectionFlags) => list(flags, context),
   );
   addConnectionOptions(
-    command
-      .command('remove')
-      .description(
-        'Remove a peer or worker permanently: it no longer counts for the majority, and its identity is revoked',
-      ),
+    addLeavingOptions(command.command('remove')).description(
+      'Move its replicated volumes away, then remove a peer or worker permanently: it no longer counts for the majority, and its identity is revoked',
+    ),
   )
     .argument('<name>', 'Name of its node, or its peer id')
-    .option('--force', 'Remove it without a majority; only if it is not running in another partition')
-    .action((name: string, flags: ConnectionFlags & { force?: boolean }) => remove(name, flags, context));
+    .option(
+      '--force',
+      'Remove it without a majority, and whatever data it has; only if it is not running in another partition',
+    )
+    .action((name: string, flags: RemoveFlags) => remove(name, flags, context));
   addConnectionOptions(
     command.command('promote').description("Make a worker a full peer, with a vote and the cluster's keys"),
   )
@@ -56,10 +62,14 @@ async function list(flags: ConnectionFlags, context: CliContext): Promise<void> 
   context.stdout.write(columns([['NAME', 'HERE', 'FORMATS', 'ID'], ...rows]));
 }
 
-async function remove(name: string, flags: ConnectionFlags & { force?: boolean }, context: CliContext): Promise<void> {
+async function remove(name: string, flags: RemoveFlags, context: CliContext): Promise<void> {
   const asked = await connect(flags, context);
   const status = await asked.client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
   const client = await connectToStaying(name, status, flags, context);
+  const allowDataLoss = flags.allowDataLoss === true || flags.force === true;
+  const departure = await departureOfPeer(client, status, name, { ...flags, allowDataLoss }, context);
+  departure.announce();
+  const cordoned = await departure.moveVolumes();
   const path = `${PATH}/${encodeURIComponent(name)}${flags.force ? '?force=true' : ''}`;
   try {
     const answer = await client.connection.json<{ registered: number; worker?: string }>({ method: 'DELETE', path });
@@ -74,5 +84,8 @@ async function remove(name: string, flags: ConnectionFlags & { force?: boolean }
   } catch (error) {
     if (isNotFound(error)) throw new CliError(`no peer "${name}" is registered`, 1, { cause: error });
     throw error;
+  } finally {
+    // The Node of a peer stays, and a machine may join under its name again.
+    if (cordoned !== undefined) await uncordon(client, cordoned, context);
   }
 }

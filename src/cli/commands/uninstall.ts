@@ -10,12 +10,13 @@ import { nodeOf, removeAgent } from '../../installation/uninstall.js';
 import { connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
+import { addLeavingOptions, departureOfThisMachine, type LeavingFlags } from '../leaving/departure.js';
 import { confirm, progress, requireRoot } from '../service.js';
 import { readSettings } from '../settings-file.js';
 import { connectToStaying } from '../staying-peer.js';
 import type { ClusterStatus } from './status.js';
 
-export interface RemovalFlags {
+export interface RemovalFlags extends LeavingFlags {
   readonly yes?: boolean;
   readonly keepData?: boolean;
   readonly dataDir?: string;
@@ -23,7 +24,7 @@ export interface RemovalFlags {
 }
 
 export const addRemovalOptions = (command: Command): Command =>
-  command
+  addLeavingOptions(command)
     .option('-y, --yes', 'Do not ask for confirmation')
     .option(
       '--data-dir <dir>',
@@ -52,7 +53,12 @@ export async function remove(flags: RemovalFlags, everything: boolean, context: 
   const node = await nodeOf(dataDir);
   const what = node === undefined ? `the data in ${dataDir}` : `the data of node "${node}" in ${dataDir}`;
   if (keepData) await confirm('This stops all pods on this machine.', flags, context);
-  else await confirm(`This stops all pods on this machine and deletes ${what}.`, flags, context);
+  else {
+    const departure = await departureOfThisMachine(node, dataDir, flags, context);
+    departure.announce();
+    await confirm(`This stops all pods on this machine and deletes ${what}.`, flags, context);
+    await departure.moveVolumes();
+  }
   const say = progress(context);
   if (node !== undefined && !keepData) await leave(node, dataDir, context);
   if (config.witness && !keepData)

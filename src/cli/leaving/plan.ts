@@ -1,0 +1,97 @@
+/** What the removal of a node does to volume data: which volumes must move first, and what would be lost. Pure. */
+import { isReady } from '../../api/readiness.js';
+import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { copyStateOf } from '../../api/storage/current-copies.js';
+import type { VolumeSnapshotContent } from '../../api/storage/snapshots.js';
+import type { Lease } from '../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
+import { takesVolumeCopies } from '../../api/workers/nodes.js';
+import type { StoredVolumes } from '../../installation/stored-volumes.js';
+
+export interface ClusterVolumes {
+  readonly nodes: readonly Node[];
+  readonly volumes: readonly PersistentVolume[];
+  /** Those in kube-system. */
+  readonly leases: readonly Lease[];
+  readonly snapshots: readonly VolumeSnapshotContent[];
+}
+
+export interface Leaving {
+  readonly node: string;
+  /** Why no volume can be moved now, if that is so. */
+  readonly obstacle: string | undefined;
+  /** Its disk is erased, so even the last seconds that a copy lacks are a loss. */
+  readonly isErased: boolean;
+}
+
+export interface DeparturePlan {
+  /** Replicated volumes whose newest data must reach another node first. */
+  readonly moving: readonly PersistentVolume[];
+  /** One sentence each. */
+  readonly losses: readonly string[];
+}
+
+export function describeVolume({ metadata, spec }: PersistentVolume): string {
+  const { namespace, name } = spec?.claimRef ?? {};
+  return `volume ${metadata.name}${name === undefined ? '' : ` (claim ${namespace}/${name})`}`;
+}
+
+export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErased }: Leaving): DeparturePlan {
+  const others = cluster.nodes.filter((one) => one.metadata.name !== node && isReady(one));
+  const ready = new Set(others.map(({ metadata }) => metadata.name));
+  const hasRefuge = others.some((one) => takesVolumeCopies(one) && !one.spec?.unschedulable);
+  const isRunning = isReady(cluster.nodes.find(({ metadata }) => metadata.name === node));
+  const leases = new Map(cluster.leases.map((lease) => [lease.metadata.name, lease]));
+  const moving: PersistentVolume[] = [];
+  const losses: string[] = [];
+  for (const volume of cluster.volumes) {
+    const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name ?? '')), (one) => ready.has(one));
+    if (!state || (state.writer !== node && !nodesOfVolume(volume).includes(node))) continue;
+    const lose = (why: string) => losses.push(`${describeVolume(volume)}: ${why}`);
+    const hasCopy = state.current.length > 0;
+    if (!state.isReplicated) lose('it is not replicated');
+    else if (state.writer !== node) {
+      // A new writer is behind until it has fetched the last snapshot.
+      const isFetching = annotationOf(volume, BEHIND)?.split(',').includes(state.writer) === true;
+      if (hasCopy || (ready.has(state.writer) && !isFetching)) continue;
+      if (!ready.has(state.writer)) lose(`node ${state.writer} wrote it last and is not ready`);
+      else if (obstacle === undefined) moving.push(volume);
+      else lose(`node ${state.writer} has not fetched it yet, and ${obstacle}`);
+    } else if (hasCopy && (!state.isHeld || (!isRunning && !isErased))) continue;
+    else if (obstacle !== undefined)
+      lose(`${hasCopy ? 'its copies lack the last writes' : 'it has no current copy'}, and ${obstacle}`);
+    else if (hasRefuge || hasCopy || state.outdated.some((one) => ready.has(one))) moving.push(volume);
+    else lose('it has no current copy, and no other node can take one');
+  }
+  for (const content of cluster.snapshots) {
+    const homes = content.metadata.annotations?.[COPIES]?.split(',') ?? [];
+    const isOwn = content.spec.driver === SKEIN_DRIVER && !content.metadata.deletionTimestamp;
+    if (!isOwn || !homes.includes(node) || homes.some((home) => ready.has(home))) continue;
+    const { namespace, name } = content.spec.volumeSnapshotRef;
+    losses.push(`VolumeSnapshot ${namespace}/${name}: no other ready node has it`);
+  }
+  return { moving, losses };
+}
+
+export const describeTrash = (trash: StoredVolumes['trash']): string[] =>
+  trash.map(({ id, claim }) => `trash entry ${id}${claim === undefined ? '' : ` (claim ${claim})`}`);
+
+/** What the disk has beyond what the cluster attributes to the node. Without the cluster, that is everything. */
+export function lossesOnDisk(stored: StoredVolumes, node: string, cluster: ClusterVolumes | undefined): string[] {
+  const accounted = new Set<string | undefined>();
+  for (const volume of cluster?.volumes ?? []) {
+    // A node keeps an old state of a replicated volume for a while after it has moved.
+    const isKnown = nodesOfVolume(volume).includes(node) || annotationOf(volume, COPIES) !== undefined;
+    if (isKnown) accounted.add(volume.metadata.name).add(volume.spec?.csi?.volumeHandle);
+  }
+  for (const { metadata, status } of cluster?.snapshots ?? []) accounted.add(metadata.name).add(status?.snapshotHandle);
+  const why = cluster ? 'the cluster has no record of it on this node' : 'it is unknown whether another node has it';
+  const unaccounted = (names: readonly string[]) => names.filter((name) => !accounted.has(name));
+  return [
+    ...unaccounted(stored.volumes).map((name) => `volume ${name}: ${why}`),
+    ...unaccounted(stored.copies).map((name) => `the copy of ${name}: ${why}`),
+    ...(cluster ? [] : stored.linked.map((claim) => `the copy of claim ${claim} of a linked cluster`)),
+    ...describeTrash(stored.trash),
+    ...(stored.unmounted === undefined ? [] : [`all volumes in ${stored.unmounted}, which is not mounted`]),
+  ];
+}
