@@ -55,6 +55,11 @@ export class MajorityWatch implements Majority, Service {
     return registry?.peers.some(({ id, name }) => name === node && view?.voters.includes(id) !== true) ?? false;
   }
 
+  includes(node: string): boolean {
+    const { registry, view } = this.deps.replica;
+    return registry?.peers.some(({ id, name }) => name === node && view?.voters.includes(id) === true) ?? false;
+  }
+
   onChange(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);

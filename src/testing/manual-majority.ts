@@ -20,6 +20,11 @@ export class ManualMajority implements Majority {
     return this.missing.has(node);
   }
 
+  /** Its tests know no peers. */
+  includes(): boolean {
+    return false;
+  }
+
   onChange(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);

@@ -21,6 +21,8 @@ export interface Majority {
   confirm(): Promise<boolean>;
   /** Whether the node is a registered peer outside this partition. Known sooner than its Node object shows it. */
   lacks(node: string): boolean;
+  /** Whether the node is a registered peer inside this partition. After a merge, known sooner than its liveness. */
+  includes(node: string): boolean;
   /** Calls the listener when {@link held} changes. Returns the function that unsubscribes. */
   onChange(listener: () => void): () => void;
 }

@@ -121,8 +121,10 @@ export function taintEvictionController(
   /** Right after a merge, the nodes of the other side still have the taint that this side gave them. */
   function hasStaleTaint({ metadata, spec }: Node): boolean {
     const isTainted = spec?.taints?.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
-    const isRecent = clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
-    return isRecent && isTainted === true && liveness.isAlive(metadata.name ?? '') === true;
+    if (!isTainted) return false;
+    const { name = '' } = metadata;
+    if (liveness.isAlive(name) !== true) return deps.majority.includes(name);
+    return clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
   }
 
   /** Only a Job treats a minority's eviction differently, so other pods do not wait for the round trip. */
