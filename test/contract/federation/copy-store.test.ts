@@ -94,6 +94,26 @@ describe('copies of a protected volume', function () {
     assert.ok(large.equals(await readFile(join(returned, 'third'))));
   });
 
+  it('go to the trash when other data replaces them or they are dropped, but not for an increment', async () => {
+    const trashed = async ({ trash }: Machine) =>
+      (await trash.list()).filter(({ claim }) => claim?.name === name.claim);
+    for (const rows of ['1', '12']) {
+      await writeFile(home.fileOf(volume, 'rows'), rows);
+      await copy(home, standby);
+    }
+    assert.deepEqual(await trashed(standby), []);
+
+    await home.store.retain({ namespace: 'shop', claims: [] });
+    assert.deepEqual(await trashed(home), [], 'the home still has the volume');
+    await writeFile(home.fileOf(volume, 'rows'), 'other');
+    await copy(home, standby);
+    await standby.store.retain({ namespace: 'shop', claims: [] });
+    const [replaced, dropped] = await trashed(standby);
+    assert.deepEqual([replaced?.cause, dropped?.cause], ['set-aside', 'deleted']);
+    await standby.trash.restore(replaced?.id ?? '', 'recovered', BYTES);
+    assert.equal(await readFile(standby.fileOf('recovered', 'rows'), 'utf8'), '12');
+  });
+
   it('have no final snapshot while a pod has the volume', async () => {
     home.used.add(volume);
     const take = () => home.store.take({ ...name, volume, id: randomUUID(), have: [], isFinal: true });

@@ -13,6 +13,8 @@ import { systemRandom } from '../../../src/base/random.js';
 import { copyNodes, copyServer } from '../../../src/federation/volumes/node-transport.js';
 import { systemCommand } from '../../../src/host/command.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
+import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
+import { Trash } from '../../../src/node/volumes/trash/trash.js';
 
 export const MIB = 2 ** 20;
 
@@ -23,7 +25,8 @@ export async function startMachine(clock: Clock = systemClock) {
   /** Volumes that a pod has. */
   const used = new Set<string>();
   const stateOf = (volume: string) => Promise.resolve(used.has(volume) ? ('used' as const) : ('idle' as const));
-  const serve = copyServer({ clock, random: systemRandom, command, pool, stateOf });
+  const trash = new Trash({ clock, log: silentLogger, disk: new PoolTrashDisk(command, pool) });
+  const serve = copyServer({ clock, random: systemRandom, command, pool, trash, stateOf });
   const traffic = { receivedBytes: 0 };
   const server = createServer((incoming, response) => {
     const { socket } = incoming;
@@ -39,6 +42,7 @@ export async function startMachine(clock: Clock = systemClock) {
   return {
     directory,
     pool,
+    trash,
     used,
     traffic,
     nodes,

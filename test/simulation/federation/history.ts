@@ -138,10 +138,15 @@ export class History {
     const home = await this.settle();
     const site = this.pick(this.stage.sites);
     this.note(`${site.name}: unprotect${site === home ? '' : ' --force'}`);
-    if (site !== home) await this.offerNamespace(site);
+    const isOriginal = site.protection()?.spec.copyOf === undefined;
     await this.unprotect(site, site !== home);
     await this.trouble(false);
-    if (site !== home) return;
+    if (site !== home) {
+      // Only the original is offered again.
+      if (!isOriginal) return;
+      await this.unprotect(home, false);
+      return this.protect(home);
+    }
     const { sites } = this.stage;
     // A standby that took over before it heard of the end keeps its protection, and the former home follows.
     const isLeft = () => sites.some((one) => one.protection()?.metadata.deletionTimestamp !== undefined);
