@@ -9,12 +9,12 @@ import { isReady } from '../../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimNamesOf } from '../../api/storage/claims.js';
 import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../../api/storage/snapshots.js';
-import { isTrashRecord } from '../../api/storage/trash.js';
+import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { HttpClient } from '../../client/http-client.js';
-import { readStoredVolumes } from '../../installation/stored-volumes.js';
+import { readStoredVolumes } from './stored-volumes.js';
 import type { ClusterStatus } from '../commands/status.js';
 import { connect } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -31,7 +31,6 @@ export interface LeavingFlags {
 }
 
 const MOVE_TIMEOUT = '10m';
-const TRASH_PATH = '/skein/v1/volume-trash';
 const POLL_MS = 1_000;
 const ASK_TIMEOUT_MS = 15_000;
 const NOTHING: DeparturePlan = { moving: [], losses: [] };

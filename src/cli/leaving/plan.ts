@@ -6,7 +6,7 @@ import type { VolumeSnapshotContent } from '../../api/storage/snapshots.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
-import type { StoredVolumes } from '../../installation/stored-volumes.js';
+import type { StoredVolumes } from './stored-volumes.js';
 
 export interface ClusterVolumes {
   readonly nodes: readonly Node[];

@@ -12,7 +12,7 @@ import type { Node, PersistentVolume, Pod } from '../../../src/api/types/core-v1
 import { seededRandom } from '../../../src/base/random.js';
 import { Departure } from '../../../src/cli/leaving/departure.js';
 import { lossesOnDisk, planDeparture, type ClusterVolumes, type Leaving } from '../../../src/cli/leaving/plan.js';
-import { readStoredVolumes } from '../../../src/installation/stored-volumes.js';
+import { readStoredVolumes } from '../../../src/cli/leaving/stored-volumes.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 

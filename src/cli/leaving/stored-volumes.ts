@@ -1,7 +1,7 @@
 /** The volume data in a data directory, read without an agent. It mounts and changes nothing. */
 import { opendir, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseTrashRecord } from '../api/storage/trash.js';
+import { parseTrashRecord } from '../../api/storage/trash.js';
 
 export interface StoredVolumes {
   /** Volumes that have files. */
@@ -30,7 +30,12 @@ const namesIn = (directory: string) => readdir(directory).catch(unlessMissing<st
 
 async function hasFiles(path: string): Promise<boolean> {
   const directory = await opendir(path).catch(unlessMissing(undefined));
-  return directory !== undefined && (await directory.read().finally(() => directory.close())) !== null;
+  if (!directory) return false;
+  try {
+    return (await directory.read()) !== null;
+  } finally {
+    await directory.close();
+  }
 }
 
 export async function readStoredVolumes(dataDir: string): Promise<StoredVolumes> {
