@@ -1,0 +1,266 @@
+/**
+ * A machine on which the real replication code runs over a simulated disk, transport and API connection. Its container and its guard outlive
+ * the agent, as the real ones do. A clone is a second machine of the same name.
+ */
+import { serviceUnavailable, timeout } from '../api/errors.js';
+import { NODES, PERSISTENTVOLUMES } from '../api/resource.js';
+import type { Node, PersistentVolume } from '../api/types/core-v1.js';
+import type { Cancel, Clock } from '../base/clock.js';
+import type { Logger } from '../base/log.js';
+import { noMetrics } from '../base/metrics.js';
+import type { Random } from '../base/random.js';
+import type { Client } from '../client/client.js';
+import { Informer } from '../client/informer.js';
+import { createReplication, type Replication } from '../node/volumes/replicated/replication.js';
+import type { CopyTransport } from '../node/volumes/replicated/transfer.js';
+import type { MemoryClient } from './memory-client.js';
+import type { PeerClock, SimClock } from './sim-clock.js';
+import { memoryReceipts } from './sim-receipts.js';
+import { readStream, SimSnapshotDisk, streamOf, written, type Content, type DiskImage } from './sim-snapshot-disk.js';
+
+export const SIM_VOLUME = 'data';
+
+/** The rest of the cluster, as a machine meets it. */
+export interface VolumeWorld {
+  readonly clock: SimClock;
+  readonly random: Random;
+  readonly api: MemoryClient;
+  logOf(machine: VolumeMachine): Logger;
+  hasMajority(machine: VolumeMachine): boolean;
+  /** Whether its store has the newest state: it is in the majority, or there is none. */
+  isCurrent(machine: VolumeMachine): boolean;
+  /** The machine that answers under that name. */
+  route(from: VolumeMachine, to: string): VolumeMachine | undefined;
+  onApiWrite(machine: VolumeMachine, object: unknown): void;
+  onEvent(machine: VolumeMachine, reason: string): void;
+  onStart(machine: VolumeMachine, content: Content): void;
+  onFenced(machine: VolumeMachine): void;
+  onReceived(content: Content): void;
+  onRestore(machine: VolumeMachine, content: Content): Content;
+  onLost(machine: VolumeMachine, content: Content, how: string): void;
+}
+
+interface Agent extends Replication {
+  readonly clock: PeerClock;
+  readonly disk: SimSnapshotDisk;
+}
+
+/** A guard looks once a second. */
+const GUARD_MS = 1_000;
+/** The longest that an engine takes to start a container. */
+const START_MS = 2_000;
+
+export class VolumeMachine {
+  agent: Agent | undefined;
+  isOn = false;
+  isCutOff = false;
+  isReadOnly = false;
+  /** What the machine last heard from the cluster. */
+  wantsPod = false;
+  peers: readonly string[] = [];
+  /** Since when a container has the volume. */
+  runsSinceMs: number | undefined;
+  private isFrozen = false;
+  private isPodHere = false;
+  private isStarting = false;
+  private bootedMs = 0;
+  private bootId = '';
+  private cancelGuard: Cancel = () => undefined;
+
+  constructor(
+    private readonly world: VolumeWorld,
+    readonly name: string,
+    public image: DiskImage,
+    readonly label = name,
+  ) {}
+
+  /** The agent runs and is not frozen. */
+  get isAwake(): boolean {
+    return this.agent?.clock.frozenForMs === 0;
+  }
+
+  get canWrite(): boolean {
+    return this.runsSinceMs !== undefined && !this.isFrozen && !this.isReadOnly && this.image.volume !== undefined;
+  }
+
+  boot(): void {
+    this.isOn = true;
+    this.bootedMs = this.world.clock.monotonicMs();
+    this.bootId = `${this.label}-${this.world.random.int(2 ** 30)}`;
+  }
+
+  /** A power failure loses the receipts, which are not synced. */
+  switchOff(isClean: boolean): void {
+    this.killAgent();
+    this.cancelGuard();
+    this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = false;
+    this.runsSinceMs = undefined;
+    if (!isClean) this.image.receipts.clear();
+  }
+
+  killAgent(): void {
+    this.agent?.clock.halt();
+    this.agent = undefined;
+    this.isStarting = false;
+  }
+
+  startAgent(): void {
+    if (this.agent || !this.isOn) return;
+    const { world, image } = this;
+    const { random } = world;
+    const clock = world.clock.skewed(random.int(200_000) - 100_000);
+    const base = { clock, random, log: world.logOf(this), metrics: noMetrics, client: this.connect(clock) };
+    const nodes = new Informer<Node>(base, NODES);
+    const volumes = new Informer<PersistentVolume>(base, PERSISTENTVOLUMES);
+    const pause = () => clock.sleep(this.delayMs());
+    const disk = new SimSnapshotDisk({
+      image,
+      pause,
+      isReadOnly: () => this.isReadOnly,
+      onReceived: (content) => world.onReceived(content),
+      onRestore: (content) => {
+        this.isFrozen = false;
+        return world.onRestore(this, content);
+      },
+      onLost: (content, how) => world.onLost(this, content, how),
+    });
+    const replication = createReplication(
+      {
+        ...base,
+        nodes,
+        volumes,
+        disk,
+        transport: this.transport(clock),
+        guard: {
+          hold: (_, ms) => Promise.resolve(this.hold(ms)),
+          end: () => pause().then(() => this.fence()),
+          release: () => Promise.resolve(this.cancelGuard()),
+        },
+        receipts: memoryReceipts(image.receipts),
+        instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
+        registeredPeers: () => this.peers,
+        events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
+        used: () => Promise.resolve(new Set(this.isPodHere ? [SIM_VOLUME] : [])),
+        onLag: () => Promise.resolve(),
+      },
+      this.name,
+    );
+    this.agent = { ...replication, clock, disk };
+    for (const service of [...replication.services, nodes, volumes]) void service.start();
+  }
+
+  /** One second of the container and the kubelet. */
+  tick(): void {
+    const { agent, image, world } = this;
+    if (this.canWrite) image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
+    if (!agent || !this.isAwake || this.isStarting) return;
+    this.isPodHere = this.wantsPod;
+    if (!this.wantsPod) this.runsSinceMs = undefined;
+    else if (this.runsSinceMs === undefined) void this.startPod(agent);
+  }
+
+  private async startPod({ leases, clock }: Agent): Promise<void> {
+    this.isStarting = true;
+    const isAcquired = await leases.acquire(SIM_VOLUME).then(
+      () => true,
+      () => false,
+    );
+    if (isAcquired) await clock.sleep(this.world.random.int(START_MS));
+    this.isStarting = false;
+    // A container that starts late finds a read-only volume, and ends.
+    if (!isAcquired || this.isFrozen || !this.image.volume) return;
+    this.runsSinceMs = this.world.clock.monotonicMs();
+    this.world.onStart(this, this.image.volume);
+  }
+
+  private hold(ms: number): void {
+    this.cancelGuard();
+    this.isFrozen = false;
+    if (ms !== Infinity) this.cancelGuard = this.world.clock.timer(ms + GUARD_MS, () => this.fence());
+  }
+
+  private fence(): void {
+    if (this.runsSinceMs !== undefined) this.world.onFenced(this);
+    this.isFrozen = true;
+    this.runsSinceMs = undefined;
+  }
+
+  /** Mostly short, so that much gets done; sometimes long, so that faults fall between two steps. */
+  private delayMs(): number {
+    const { random } = this.world;
+    return 1 + random.int(random.int(10) === 0 ? 900 : 30);
+  }
+
+  private transport(clock: Clock): CopyTransport {
+    const call = async <T>(to: string, signal: AbortSignal | undefined, work: (agent: Agent) => Promise<T>) => {
+      await clock.sleep(this.delayMs(), signal);
+      const other = this.world.route(this, to);
+      const agent = other?.agent;
+      if (!agent) throw new Error(`cannot connect to ${to}`);
+      const answer = work(agent);
+      let isAnswered = false;
+      const note = () => (isAnswered = true);
+      answer.then(note, note);
+      do {
+        await clock.sleep(100, signal);
+        if (other.agent !== agent || other.isCutOff || this.isCutOff) throw new Error(`lost the connection to ${to}`);
+      } while (!isAnswered);
+      return answer;
+    };
+    return {
+      list: (to, _volume, signal) => call(to, signal, ({ disk }) => disk.list()),
+      fetch: (to, volume, number) => call(to, undefined, ({ disk }) => disk.send(volume, number, undefined)),
+      async send(to, volume, number, content, signal) {
+        const stream = readStream(content);
+        const limits = () => Promise.resolve(undefined);
+        await call(to, signal, ({ replica }) => replica.receive(volume, number, streamOf(stream), limits));
+        return 1_000 * Math.abs(stream.content.depth - (stream.base?.depth ?? 0));
+      },
+    };
+  }
+
+  /** Requests need a majority, and their answers may be lost. Lists and watches come from the machine's own store, which may be behind. */
+  private connect(clock: PeerClock): Client {
+    const { world } = this;
+    const { api, random } = world;
+    const caughtUp = async () => {
+      while (this.agent?.clock !== clock || !this.isAwake || !world.isCurrent(this)) await clock.sleep(500);
+    };
+    const ask = async <T>(request: () => Promise<T>): Promise<T> => {
+      await clock.sleep(this.delayMs());
+      if (!world.hasMajority(this)) {
+        await clock.sleep(random.int(3_000));
+        throw serviceUnavailable('no majority');
+      }
+      const answer = await request();
+      await clock.sleep(this.delayMs());
+      if (!world.hasMajority(this) || random.int(100) === 0) throw timeout('the answer was lost');
+      return answer;
+    };
+    const write = <T>(request: () => Promise<T>) =>
+      ask(async () => {
+        const object = await request();
+        world.onApiWrite(this, object);
+        return object;
+      });
+    return {
+      get: (...args) => ask(() => api.get(...args)),
+      list: (...args) =>
+        Promise.resolve()
+          .then(caughtUp)
+          .then(() => api.list(...args)),
+      async *watch(resource, options) {
+        for await (const event of api.watch(resource, options)) {
+          await caughtUp();
+          yield event as never;
+        }
+      },
+      create: (...args) => write(() => api.create(...args)),
+      update: (...args) => write(() => api.update(...args)),
+      updateStatus: (...args) => write(() => api.updateStatus(...args)),
+      patch: (...args) => write(() => api.patch(...args)),
+      delete: (...args) => ask(() => api.delete(...args)),
+      createSubresource: (...args) => ask(() => api.createSubresource(...args)),
+    };
+  }
+}

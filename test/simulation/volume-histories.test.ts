@@ -1,0 +1,31 @@
+/**
+ * Seeded histories of faults around a replicated volume: see `volume-history.ts` for the faults and `volume-world.ts` for the invariants.
+ * `SEED=N` replays one with a trace; `FIRST` and `VOLUME_HISTORIES` choose others.
+ */
+import assert from 'node:assert/strict';
+import { runVolumeHistory } from './volume-history.js';
+
+const { SEED, FIRST = '1', VOLUME_HISTORIES = '200' } = process.env;
+const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), Number(VOLUME_HISTORIES)];
+/** Without these the histories would prove little. */
+const OUTCOMES = ['failover', 'fenced', 'trash', 'VolumeRolledBack', 'VolumePoolFailed', 'VolumeDataMissing'];
+
+describe('a replicated volume under faults', () => {
+  it(`has one writer, never goes back to older data, and loses data only to the trash (${count} histories)`, async function () {
+    this.timeout(60_000 + count * 2_000);
+    const problems: string[] = [];
+    const seen = new Set<string>();
+    for (let seed = first; seed < first + count; seed++) {
+      const world = await runVolumeHistory(seed, SEED !== undefined);
+      problems.push(...world.problems.slice(0, 1).map((problem) => `SEED=${seed} ${problem}`));
+      for (const what of world.tally.keys()) seen.add(what);
+    }
+    assert.deepEqual(problems, []);
+    if (count >= 100) for (const outcome of OUTCOMES) assert.ok(seen.has(outcome), `no history had ${outcome}`);
+  });
+
+  it('has the same history for the same seed', async () => {
+    const [one, other] = [await runVolumeHistory(7), await runVolumeHistory(7)];
+    assert.deepEqual([one.clock.eventCount, one.tally], [other.clock.eventCount, other.tally]);
+  });
+});

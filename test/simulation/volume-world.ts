@@ -1,0 +1,296 @@
+/**
+ * A cluster around one replicated volume and its pod, and the invariants of that volume. The replication code is the real one. The store,
+ * node lifecycle and scheduler are reduced to what it sees of them. Nothing refuses a clone here, as if the mesh had not noticed it.
+ */
+import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { isReady } from '../../src/api/readiness.js';
+import { COPIES, SKEIN_DRIVER, usableCopies } from '../../src/api/storage/claims.js';
+import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
+import type { Lease } from '../../src/api/types/coordination-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../src/api/types/core-v1.js';
+import { rfc3339 } from '../../src/base/clock.js';
+import { silentLogger, type Logger } from '../../src/base/log.js';
+import { seededRandom } from '../../src/base/random.js';
+import { OUTDATED_MS } from '../../src/node/volumes/replicated/copy-tracker.js';
+import { finalSnapshotOf, isIncomplete } from '../../src/node/volumes/replicated/lease-plan.js';
+import { MemoryClient } from '../../src/testing/memory-client.js';
+import { SimClock } from '../../src/testing/sim-clock.js';
+import { DiskImage, includes, written, type Content } from '../../src/testing/sim-snapshot-disk.js';
+import { SIM_VOLUME, VolumeMachine, type VolumeWorld } from '../../src/testing/sim-volume-machine.js';
+
+const NOT_READY_MS = 5_000;
+/** A copy of this age may be passed over for an older one: see `CopyTracker.least`. */
+const MAY_BE_LOST_MS = OUTDATED_MS + 15_000;
+
+/** Writes that every later writer must have, unless an administrator gives them up. */
+interface Promised {
+  readonly content: Content;
+  readonly why: string;
+  /** The writes never left this node, so its own disk may lose them. */
+  readonly onlyOn?: string;
+}
+
+export class World implements VolumeWorld {
+  readonly clock = new SimClock();
+  readonly random;
+  readonly api;
+  readonly machines: VolumeMachine[] = [];
+  readonly problems: string[] = [];
+  /** How often each fault, Event and outcome occurred. */
+  readonly tally = new Map<string, number>();
+  readonly deleted = new Set<string>();
+  peers: readonly string[] = [];
+  isScaledUp = true;
+  /** The scheduler avoids this node if it can. */
+  drained: string | undefined;
+  /** The first write after the last failover. */
+  failover: Content | undefined;
+  /** An administrator has accepted a loss since the pod last started. */
+  isForced = false;
+  lastEvent = '';
+  private promises: Promised[] = [];
+  private arrivals: { readonly content: Content; readonly atMs: number }[] = [];
+  private readonly seenMs = new Map<string, number>();
+  private takenOverBy: string | undefined;
+  private lastLease: Lease | undefined;
+  private hasBeenSteady = false;
+  private steadySinceMs = 0;
+
+  constructor(
+    seed: number,
+    private readonly isTraced = false,
+  ) {
+    this.random = seededRandom(seed);
+    this.api = new MemoryClient(this);
+  }
+
+  found(peers: number, copies: number): void {
+    this.api.seed<PersistentVolume>(PERSISTENTVOLUMES, {
+      metadata: { name: SIM_VOLUME, annotations: { [COPIES]: 'a' } },
+      spec: {
+        claimRef: { namespace: 'default', name: 'claim' },
+        csi: { driver: SKEIN_DRIVER, volumeHandle: SIM_VOLUME, volumeAttributes: { copies: String(copies) } },
+      },
+    });
+    for (let count = 0; count < peers; count++) this.join();
+    const [first] = this.machines;
+    if (first) first.image.volume = written(undefined, 'empty');
+    this.clock.interval(1_000, () => this.tick());
+  }
+
+  join(): void {
+    const name = 'abcde'.charAt(this.peers.length);
+    this.peers = [...this.peers, name];
+    this.add(new VolumeMachine(this, name, new DiskImage()));
+    this.setReady(name, true);
+  }
+
+  add(machine: VolumeMachine): void {
+    this.machines.push(machine);
+    machine.peers = this.peers;
+    machine.boot();
+    machine.startAgent();
+  }
+
+  get lease(): Lease | undefined {
+    return this.api.all<Lease>(LEASES)[0];
+  }
+
+  get volume(): PersistentVolume {
+    return this.api.all<PersistentVolume>(PERSISTENTVOLUMES)[0] as PersistentVolume;
+  }
+
+  get writer(): VolumeMachine | undefined {
+    return this.machines.find(({ canWrite }) => canWrite);
+  }
+
+  get currentCopies(): readonly string[] {
+    return copyStateOf(this.volume, this.lease, (name) => this.isReady(name))?.current ?? [];
+  }
+
+  note(what: string, detail = ''): void {
+    this.tally.set(what, (this.tally.get(what) ?? 0) + 1);
+    this.trace(`${what} ${detail}`);
+  }
+
+  fail(problem: string): void {
+    this.trace(`PROBLEM ${problem}`);
+    if (this.problems.length < 3) this.problems.push(`at ${Math.round(this.clock.monotonicMs() / 1000)} s: ${problem}`);
+  }
+
+  private trace(text: string): void {
+    if (this.isTraced) process.stdout.write(`${(this.clock.monotonicMs() / 1000).toFixed(3)} ${text}\n`);
+  }
+
+  // ---- The network and the store
+
+  logOf({ label }: VolumeMachine): Logger {
+    if (!this.isTraced) return silentLogger;
+    const say = (message: string, fields?: object) => this.trace(`  ${label}: ${message} ${JSON.stringify(fields)}`);
+    return { ...silentLogger, info: say, warn: say, error: say };
+  }
+
+  private connected(): VolumeMachine[] {
+    return this.machines.filter((one) => one.isAwake && !one.isCutOff);
+  }
+
+  get isQuorate(): boolean {
+    return new Set(this.connected().map(({ name }) => name)).size * 2 > this.peers.length;
+  }
+
+  hasMajority(machine: VolumeMachine): boolean {
+    return !machine.isCutOff && this.isQuorate;
+  }
+
+  isCurrent(machine: VolumeMachine): boolean {
+    return !machine.isCutOff || !this.isQuorate;
+  }
+
+  route(from: VolumeMachine, to: string): VolumeMachine | undefined {
+    const answering = from.isCutOff ? [] : this.connected().filter(({ name }) => name === to);
+    return answering[answering.length > 1 ? this.random.int(answering.length) : 0];
+  }
+
+  // ---- The control plane
+
+  private node(name: string): Node | undefined {
+    return this.api.all<Node>(NODES).find(({ metadata }) => metadata.name === name);
+  }
+
+  isReady(name: string): boolean {
+    return isReady(this.node(name));
+  }
+
+  private setReady(name: string, ready: boolean): void {
+    const lastTransitionTime = rfc3339(this.clock.nowMs());
+    const status = { conditions: [{ type: 'Ready', status: ready ? 'True' : 'Unknown', lastTransitionTime }] };
+    if (this.node(name)) void this.api.updateStatus(NODES, { metadata: { name }, status });
+    else this.api.seed(NODES, { metadata: { name }, status });
+    this.deleted.delete(name);
+  }
+
+  private tick(): void {
+    const nowMs = this.clock.monotonicMs();
+    const connected = this.connected();
+    for (const { name } of connected) this.seenMs.set(name, nowMs);
+    if (this.isQuorate) {
+      for (const name of this.peers) {
+        const ready = nowMs - (this.seenMs.get(name) ?? 0) < NOT_READY_MS;
+        if (ready !== this.isReady(name)) this.setReady(name, ready);
+      }
+      const placed = this.schedule();
+      for (const one of connected) Object.assign(one, { wantsPod: one.name === placed, peers: this.peers });
+    } else this.steadySinceMs = nowMs;
+    const sinceMs = Math.max(this.writer?.runsSinceMs ?? nowMs, this.steadySinceMs);
+    this.hasBeenSteady ||= nowMs - sinceMs > 8_000;
+    for (const machine of this.machines) machine.tick();
+    this.checkWriters();
+  }
+
+  private schedule(): string | undefined {
+    const [pod] = this.api.all<Pod>(PODS);
+    const usable = usableCopies(this.volume, (name) => this.isReady(name)).filter((name) => this.isReady(name));
+    const preferred = usable.filter((name) => name !== this.drained);
+    if (pod) {
+      const name = pod.spec?.nodeName ?? '';
+      const isDrained = name === this.drained && preferred.length > 0;
+      if (this.isScaledUp && this.isReady(name) && !isDrained && !pod.metadata.deletionTimestamp) return name;
+      this.deletePod();
+      return undefined;
+    }
+    const candidates = preferred.length > 0 ? preferred : usable;
+    if (!this.isScaledUp || candidates.length === 0) return undefined;
+    const nodeName = candidates[this.random.int(candidates.length)] ?? '';
+    const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'db', controller: true }];
+    this.api.seed<Pod>(PODS, {
+      metadata: { namespace: 'default', name: 'db-0', ownerReferences },
+      spec: { nodeName, containers: [], volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'claim' } }] },
+    });
+    this.trace(`pod on ${nodeName}`);
+    return nodeName;
+  }
+
+  deletePod(): void {
+    if (this.api.all(PODS).length > 0) void this.api.delete(PODS, 'default', 'db-0', { gracePeriodSeconds: 0 });
+  }
+
+  // ---- The invariants
+
+  private checkWriters(): void {
+    const writers = this.machines.filter(({ canWrite }) => canWrite);
+    if (writers.length > 1) this.fail(`two writers: ${writers.map(({ label }) => label).join(' and ')}`);
+  }
+
+  onApiWrite(machine: VolumeMachine, object: unknown): void {
+    const lease = object as Lease;
+    this.trace(
+      `  ${machine.label} wrote ${lease.spec?.holderIdentity ?? ''} ${JSON.stringify(lease.metadata.annotations)}`,
+    );
+    if (lease.kind !== 'Lease') return;
+    const [before, holder] = [this.lastLease, lease.spec?.holderIdentity];
+    this.lastLease = lease;
+    const { volume } = machine.image;
+    if (!holder) {
+      this.promises = this.promises.filter((one) => one.onlyOn !== machine.name || includes(volume, one.content));
+      const isHandOver = finalSnapshotOf(lease) && !isIncomplete(lease);
+      if (isHandOver && volume) this.promise({ content: volume, why: 'was handed over' });
+      if (!finalSnapshotOf(lease)) this.isForced = true;
+      return;
+    }
+    const isTakeOver = before && lastHolderOf(before) !== holder;
+    if (isTakeOver) this.takenOverBy = before.spec?.holderIdentity || isIncomplete(before) ? holder : undefined;
+    if (isTakeOver && this.deleted.size > 0) this.isForced = true;
+    const isOld = ({ atMs }: { readonly atMs: number }) => this.clock.monotonicMs() - atMs > MAY_BE_LOST_MS;
+    const old = this.arrivals.findLast((one) => isOld(one) && includes(volume, one.content));
+    if (old && machine.canWrite) this.promise({ content: old.content, why: 'was copied long ago' });
+    if (old) this.arrivals = this.arrivals.filter((one) => !isOld(one));
+  }
+
+  private promise(promised: Promised): void {
+    this.promises = [...this.promises.filter(({ why }) => why !== promised.why), promised];
+  }
+
+  onEvent({ label }: VolumeMachine, reason: string): void {
+    this.lastEvent = reason;
+    this.note(reason, label);
+  }
+
+  onReceived(content: Content): void {
+    this.arrivals.push({ content, atMs: this.clock.monotonicMs() });
+  }
+
+  /** A database writes as soon as it has recovered. */
+  onRestore({ name }: VolumeMachine, content: Content): Content {
+    if (this.takenOverBy !== name) return content;
+    this.takenOverBy = undefined;
+    this.note('failover', name);
+    this.failover = written(content, `failover to ${name}`);
+    this.promise({ content: this.failover, why: 'was written after a failover', onlyOn: name });
+    return this.failover;
+  }
+
+  onStart({ name, label }: VolumeMachine, content: Content): void {
+    this.note('start', `${label} with ${content.label}`);
+    this.hasBeenSteady = false;
+    this.checkWriters();
+    for (const { content: due, why, onlyOn } of this.promises) {
+      if (!includes(content, due) && !this.isForced && onlyOn !== name)
+        this.fail(
+          `older data replaced newer: ${label} started with ${content.label}, without ${due.label}, which ${why}`,
+        );
+    }
+    this.promises = this.promises.filter((one) => includes(content, one.content));
+    if (this.failover && !includes(content, this.failover)) this.failover = undefined;
+    this.isForced = this.deleted.size > 0;
+  }
+
+  onFenced({ label, isReadOnly }: VolumeMachine): void {
+    this.note('fenced', label);
+    if (this.peers.length === 2 && this.hasBeenSteady && !isReadOnly)
+      this.fail(`${label} was fenced although no majority can exist without it`);
+  }
+
+  onLost({ label }: VolumeMachine, content: Content, how: string): void {
+    this.fail(`data vanished: ${label} erased ${how} with ${content.label}`);
+  }
+}
