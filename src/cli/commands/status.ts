@@ -13,6 +13,7 @@ import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
 import { networkTable } from '../printers/network.js';
 import { protectionTable } from '../protections.js';
+import { uncopiedTable, uncopiedVolumes, type UncopiedVolume } from '../volume-copies.js';
 
 /** What `GET /skein/v1/status` answers. */
 export interface ClusterStatus {
@@ -39,6 +40,8 @@ export interface ClusterStatus {
   readonly network?: NetworkReport;
   /** Added here from the Protection objects. */
   readonly protections?: readonly Protection[];
+  /** Added here: replicated volumes without a current copy. */
+  readonly uncopiedVolumes?: readonly UncopiedVolume[];
   readonly backups?: readonly BackupHealth[];
   /** The format in which the cluster writes. */
   readonly level?: number;
@@ -93,7 +96,13 @@ export function configure(command: Command, context: CliContext): void {
       };
       const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch(optional);
       const protections = (await client.list<Protection>(PROTECTIONS, { resourceVersion: '0' }).catch(optional))?.items;
-      const status = { ...own, ...(network ? { network } : {}), ...(protections?.length ? { protections } : {}) };
+      const uncopied = await uncopiedVolumes(client).catch(optional);
+      const status = {
+        ...own,
+        ...(network ? { network } : {}),
+        ...(protections?.length ? { protections } : {}),
+        ...(uncopied?.length ? { uncopiedVolumes: uncopied } : {}),
+      };
       context.stdout.write(flags.output === 'json' ? jsonText(status) : statusText(status, context.clock.nowMs()));
     });
 }
@@ -108,6 +117,7 @@ export function statusText(status: ClusterStatus, nowMs = 0): string {
   const paths = status.network && networkTable(status.network, status.self.name);
   if (paths) blocks.push(paths);
   if (status.protections) blocks.push(protectionTable(status.protections));
+  if (status.uncopiedVolumes) blocks.push(uncopiedTable(status.uncopiedVolumes));
   if (status.backups?.length) blocks.push(scheduleTable(status.backups, nowMs));
   if (status.warnings.length > 0) blocks.push(status.warnings.map((text) => `Warning: ${text}\n`).join(''));
   return blocks.join('\n');
