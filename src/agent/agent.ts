@@ -32,7 +32,7 @@ import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
 import { createContainment, failStopClock, type WatchdogLink } from './containment.js';
 import { createControlPlane } from './control-plane.js';
-import { PeerAllowlist, PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
+import { PeerAllowlist, PeerAllowlistEnforcer, registeredNames } from '../cluster/peer-allowlist.js';
 import { Certificates } from '../security/identity/certificates.js';
 import { Keyring } from '../security/identity/keyring.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
@@ -45,6 +45,7 @@ import { createMesh, type Mesh, type MeshView } from './mesh.js';
 import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
+import { secondInstanceGuard } from '../cluster/second-instance.js';
 import { raisePriority } from '../host/priority.js';
 import { preflight } from '../installation/preflight.js';
 import { createSites } from './sites.js';
@@ -271,7 +272,7 @@ async function assemble(
     sites,
     peerServers,
     isCurrent,
-    registeredPeers: () => replica.registry?.peers.map(({ name }) => name),
+    registeredPeers: () => registeredNames(replica.registry, mesh.transport),
     registry: images,
     handlers: [images.blobHandler, backups.handler],
     access: api,
@@ -336,7 +337,13 @@ async function assemble(
     config.p2pPort,
   );
   const move = followAddress(address, certificates, mesh);
+  const onlyInstance = secondInstanceGuard(
+    { ...base, transport: mesh.transport, replica, endPods: () => vacateNode(nodeDeps, nodeSettings), onFailure },
+    nodeName,
+    config.dataDir,
+  );
   const services = [
+    onlyInstance,
     kernelEvents,
     address,
     sites.reports,

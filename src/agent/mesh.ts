@@ -11,7 +11,7 @@ import type { PeerMesh } from '../p2p/peer-mesh.js';
 import { PeerExchange, type Announcement, type GossipedState } from '../p2p/peer-exchange.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
-import { verifyHello, membershipHello } from '../security/ca/hello.js';
+import { instanceInHello, verifyHello, membershipHello } from '../security/ca/hello.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import { fileAddressBook } from '../p2p/address-book.js';
 import type { Replica } from '../store/replication/replica.js';
@@ -22,6 +22,7 @@ import { Isolation } from '../cluster/isolation.js';
 import type { Enrolment } from './identity.js';
 import type { PeerAttributes } from '../cluster/liveness.js';
 import type { MachineAddress } from '../host/machine-address.js';
+import { readMachineInstance } from '../host/machine-instance.js';
 import { createPodAnswers } from '../cluster/remote-readiness.js';
 
 /** How this peer meets the others. */
@@ -82,6 +83,7 @@ export function createMesh(
   let accepted: readonly MeshKeySet[] = [identity];
   const verify = (peerId: string, hello: Uint8Array, { caCertPem }: MeshKeySet) =>
     verifyHello({ clusterId: identity.clusterId, caCertPem }, peerId, hello, base.clock.nowMs());
+  const instance = readMachineInstance();
   const isolation = new Isolation(base);
   const announced = () => [`${address.current}:${config.p2pPort}`];
   const ownHosts = () => address.all.filter((ip) => address.has(ip));
@@ -95,7 +97,12 @@ export function createMesh(
     mdns: config.mdns,
     book: fileAddressBook(join(config.dataDir, 'peers.json'), base.log),
     admission: {
-      hello: (self) => membershipHello(shown, self.addresses, gate.own, ownHosts()),
+      hello: (self) =>
+        membershipHello(shown, self.addresses, gate.own, ownHosts(), {
+          id: instance.id,
+          uptimeMs: instance.uptimeMs(),
+        }),
+      instanceIn: instanceInHello,
       admit: (peerId, hello) => {
         const verdicts = accepted.map((keys) => verify(peerId, hello, keys));
         const verdict = verdicts.find(({ ok }) => ok) ?? verdicts[0] ?? { ok: false, reason: 'no CA is trusted' };

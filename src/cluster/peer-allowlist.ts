@@ -7,16 +7,28 @@ import type { Clock } from '../base/clock.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
+import type { Refusal } from '../p2p/libp2p/refusals.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
 import { ResourceObserver } from '../store/resource-observer.js';
 import { FIRST_FORMAT, FORMATS, formatRefusal, type Formats } from '../store/formats.js';
 import type { Replica } from '../store/replication/replica.js';
-import { REGISTRY_OBJECT } from '../store/replication/peer-registry.js';
+import { REGISTRY_OBJECT, type PeerRegistry } from '../store/replication/peer-registry.js';
 import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
 
 /** How long a peer that finds itself removed goes on, in milliseconds: whoever asked it to do that waits for the answer. */
 const FAREWELL_MS = 1_000;
+
+const REMOVED = 'removed from the cluster; it may join again with an empty data directory';
+
+/** The names of the registered peers. A removed peer may never get the new registry, so it also goes by what it is told. */
+export function registeredNames(
+  registry: PeerRegistry | undefined,
+  transport: { readonly self: PeerInfo; refusals(): readonly Refusal[] },
+): string[] | undefined {
+  const isRemoved = transport.refusals().some(({ by, reason }) => by === 'peer' && reason === REMOVED);
+  return registry?.peers.filter(({ id }) => !isRemoved || id !== transport.self.id).map(({ name }) => name);
+}
 
 export class PeerAllowlist {
   private readonly revoked = new Set<string>();
@@ -33,7 +45,7 @@ export class PeerAllowlist {
 
   /** Why that peer is not to be talked to, by its id and, once it has said hello, its formats; undefined when it may. */
   denied({ id, formats }: Pick<PeerInfo, 'id' | 'formats'>): string | undefined {
-    if (this.revoked.has(id)) return 'removed from the cluster; it may join again with an empty data directory';
+    if (this.revoked.has(id)) return REMOVED;
     if (this.only?.has(id) === false)
       return 'a key rotation began without this peer; when it has finished, join again with a new token';
     return formats && formatRefusal(this.own, { formats, level: FIRST_FORMAT });

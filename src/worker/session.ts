@@ -7,12 +7,14 @@ import type { Cancel } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';
 import { keyIdOf } from '../base/key-id.js';
 import type { Service } from '../base/lifecycle.js';
-import type { Random } from '../base/random.js';
+import { safeSuffix, type Random } from '../base/random.js';
 import { sameJson } from '../base/same-json.js';
 import type { ControllerDeps } from '../client/controller.js';
+import type { MachineInstance } from '../host/machine-instance.js';
 import { WorkerCredentials } from './credentials.js';
 import { Heartbeat } from './heartbeat.js';
 import { issuerHashOf, type WorkerIdentity } from './identity.js';
+import { claimIn, InstanceClaim } from './instance-claim.js';
 import { Mirror } from './mirror.js';
 import { PeerLink } from './peer-link.js';
 import { WorkerClient, type WorkerClientDeps } from './worker-client.js';
@@ -21,6 +23,8 @@ export interface SessionDeps extends ControllerDeps, Pick<WorkerClientDeps, 'tok
   readonly random: Random;
   readonly save: (identity: WorkerIdentity) => Promise<void>;
   readonly onRemoved: () => void;
+  /** This boot of the machine, and what to do when an older one runs with the same identity. */
+  readonly instance?: MachineInstance & { readonly onDuplicate: () => void };
   readonly onEnvelope?: (envelope: Envelope) => void;
   /** The peer in use, or what it says of the peers, has changed. */
   readonly onPeers?: () => void;
@@ -65,8 +69,9 @@ export class WorkerSession {
       remote: ({ resource }) => link.client(resource === LEASES.resource ? 'leases' : 'requests'),
     });
     let issuer = issuerHashOf(identity);
+    const claim = deps.instance && new InstanceClaim(deps.instance, safeSuffix(deps.random, 12));
     const annotations = () => ({
-      [MESH_ANNOTATION]: JSON.stringify({ tunnel: this.tunnel, observed: this.observed }),
+      [MESH_ANNOTATION]: JSON.stringify({ tunnel: this.tunnel, observed: this.observed, instance: claim?.own }),
       [CA_ANNOTATION]: issuer,
     });
     const isConnected = () => link.server !== undefined;
@@ -75,7 +80,11 @@ export class WorkerSession {
       issuer = issuerHashOf(credentials.identity);
       link.renew();
     });
-    mirror.listen(NODES.resource, (node) => (node?.metadata.name === nodeName ? this.heartbeat.changed() : undefined));
+    mirror.listen(NODES.resource, (node) => {
+      if (node?.metadata.name !== nodeName) return;
+      if (claim?.mustYieldTo(claimIn(node))) deps.instance?.onDuplicate();
+      else this.heartbeat.changed();
+    });
     [this.mirror, this.link, this.client, this.credentials] = [mirror, link, client, credentials];
     this.services = [link, credentials, this.heartbeat];
   }

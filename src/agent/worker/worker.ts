@@ -23,6 +23,8 @@ import { systemRandom } from '../../base/random.js';
 import { ClusterIpv6Setting } from '../../cluster/cluster-ipv6.js';
 import { WorkerLinks } from '../../cluster/workers/links.js';
 import { MachineAddress } from '../../host/machine-address.js';
+import { readMachineInstance } from '../../host/machine-instance.js';
+import { isSecondInstance, markSecondInstance, SecondInstanceError } from '../../host/second-instance.js';
 import { TRIAL } from '../../installation/trial.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../../node/network/kernel-events.js';
 import { createLogger } from '../../observability/log.js';
@@ -52,7 +54,7 @@ const PATIENCE_MS = 5_000;
 /** How long the agent waits at its end for the answer to an upgrade or promotion. */
 const ANSWER_MS = 3_000;
 
-type Ending = 'stopped' | 'removed' | 'promoted';
+type Ending = 'stopped' | 'removed' | 'promoted' | 'duplicate';
 
 /** Runs until the signal aborts; containers keep running. Throws with one clear line when it cannot start or go on. */
 export async function runWorker(config: AgentConfig, { signal, onProgress, onReady }: RunOptions): Promise<void> {
@@ -66,6 +68,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   const identity = await loadWorkerIdentity(dataDir);
   if (!identity) throw new Error('a worker needs --join TOKEN at its first start');
   const { nodeName, clusterId, clusterCidr, serviceCidr } = identity;
+  if (isSecondInstance(dataDir)) throw new SecondInstanceError(nodeName, dataDir);
   const directory = join(dataDir, WORKER_DIRECTORY);
   const kernelEvents = new KernelEvents(base, ADDRESSES_AND_ROUTES);
   const address = await MachineAddress.find({ ...base, events: kernelEvents }, config);
@@ -89,6 +92,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
       tokens,
       save: (next) => saveWorkerIdentity(dataDir, next),
       onRemoved: () => ended.resolve('removed'),
+      instance: { ...readMachineInstance(), onDuplicate: () => ended.resolve('duplicate') },
       onEnvelope: (envelope) => links.receive(envelope),
       onPeers: () => void events.emit('peers'),
     },
@@ -170,6 +174,11 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
     log.info('stopped');
   }
   if (ending === 'promoted') throw new RoleChange('peer');
+  if (ending === 'duplicate') {
+    await markSecondInstance(dataDir);
+    await vacateNode(deps, settings(false));
+    throw new SecondInstanceError(nodeName, dataDir);
+  }
   if (ending !== 'removed') return;
   // Its pods run elsewhere by now.
   await files.remove();

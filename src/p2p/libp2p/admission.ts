@@ -1,5 +1,6 @@
 /** Who may take part: decided by the composition root, enforced by the transport right after a connection opens. */
 import type { PeerInfo } from '../transport.js';
+import type { SaidInstance } from './instances.js';
 
 export type AdmissionResult =
   | { readonly ok: true; readonly peer: PeerInfo }
@@ -14,6 +15,8 @@ export interface Admission {
    * Synchronous, so that nothing the peer sends afterwards can overtake its admission.
    */
   admit(peerId: string, hello: Uint8Array): AdmissionResult;
+  /** Which boot of its machine a hello comes from; undefined if it does not say. */
+  instanceIn?(hello: Uint8Array): SaidInstance | undefined;
   /**
    * Why that peer is not to be talked to at all (it was revoked), or no longer; undefined when it may. Its connection is refused
    * before this side says hello, and it is told why.

@@ -9,6 +9,7 @@ import type { PeerId, PeerInfo } from '../transport.js';
 import { hostPortOf } from './address.js';
 import type { Admission } from './admission.js';
 import { frame } from './frames.js';
+import type { Instances, SaidInstance } from './instances.js';
 import { readFrames } from './link.js';
 import { Refusals, type Refusal } from './refusals.js';
 
@@ -27,9 +28,13 @@ export class Handshake {
   /** @param onAdmitted called once the other side's hello was found good. */
   constructor(
     private readonly deps: { readonly clock: Clock; readonly log: Logger },
-    private readonly options: { readonly admission: Admission; readonly helloTimeoutMs: number },
+    private readonly options: {
+      readonly admission: Admission;
+      readonly helloTimeoutMs: number;
+      readonly instances: Instances;
+    },
     private readonly self: () => PeerInfo,
-    private readonly onAdmitted: (connection: Connection, peer: PeerInfo) => void,
+    private readonly onAdmitted: (connection: Connection, peer: PeerInfo, instance: SaidInstance | undefined) => void,
   ) {
     this.refused = new Refusals(deps);
   }
@@ -73,7 +78,9 @@ export class Handshake {
   answerHello(stream: Stream, connection: Connection): void {
     readFrames(stream, MAX_HELLO_BYTES, (hello) => {
       if (!this.pending.has(connection.id)) return;
-      const denied = this.options.admission.denied?.({ id: connection.remotePeer.toString() as PeerId });
+      const { admission, instances } = this.options;
+      const id = connection.remotePeer.toString() as PeerId;
+      const denied = admission.denied?.({ id }) ?? instances.refusal(id, admission.instanceIn?.(hello));
       if (denied !== undefined) {
         stream.send(frame(Buffer.concat([Uint8Array.of(REFUSED), Buffer.from(denied)])));
         this.end(connection, { reason: denied, by: 'self', lingerMs: REFUSAL_MS });
@@ -95,7 +102,7 @@ export class Handshake {
     patience();
     this.pending.delete(connection.id);
     this.refused.clear(peerId);
-    this.onAdmitted(connection, result.peer);
+    this.onAdmitted(connection, result.peer, this.options.admission.instanceIn?.(hello));
   }
 
   private refuse(connection: Connection, error: unknown): void {

@@ -23,6 +23,7 @@ import { Dials } from './dials.js';
 import { replaceEncrypters } from './encrypters.js';
 import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
 import { peerIdOf, type MeshSecret } from './identity.js';
+import { INSTANCE_CHANNEL, Instances, type SaidInstance } from './instances.js';
 import { MdnsDiscovery } from './mdns-discovery.js';
 import { CHANNEL_PROTOCOL, Link, readChannel } from './link.js';
 import { createNode, type Node } from './node.js';
@@ -61,6 +62,7 @@ export class Libp2pTransport implements Transport {
   private dials: Dials | undefined;
   private readonly gossip: Gossip;
   private readonly reception: Handshake;
+  private readonly instances: Instances;
   private readonly linkSearch: MdnsDiscovery;
   private readonly peersGauge;
   private readonly book: AddressBookWriter;
@@ -72,11 +74,13 @@ export class Libp2pTransport implements Transport {
     this.id = peerIdOf(options.privateKey);
     this.secrets = [options.clusterSecret];
     const { admission, helloTimeoutMs = 5000 } = options;
+    this.instances = new Instances(deps.clock, (to, message) => void this.send(to, INSTANCE_CHANNEL, message));
+    this.channels.set(INSTANCE_CHANNEL, (from, message) => this.instances.receive(from, message));
     this.reception = new Handshake(
       deps,
-      { admission, helloTimeoutMs },
+      { admission, helloTimeoutMs, instances: this.instances },
       () => this.self,
-      (connection, peer) => this.admit(connection, peer),
+      (connection, peer, instance) => this.admit(connection, peer, instance),
     );
     this.linkSearch = new MdnsDiscovery({
       clusterSecret: () => this.secrets[0],
@@ -291,7 +295,7 @@ export class Libp2pTransport implements Transport {
     return this.reception.refusals();
   }
 
-  private admit(connection: Connection, proved: PeerInfo): void {
+  private admit(connection: Connection, proved: PeerInfo, instance: SaidInstance | undefined): void {
     const path = pathOf(connection);
     const dialled = dialledAt(connection);
     const peer = withReachability(proved, path, dialled);
@@ -309,6 +313,7 @@ export class Libp2pTransport implements Transport {
       abortConnection(connection, new Error('a stream broke', { cause: error }));
     });
     this.links.set(peer.id, link);
+    this.instances.admitted(peer.id, instance);
     this.peersGauge.set(this.links.size);
     this.relays.forget(peer.id);
     if (path.relay === undefined) this.dialer.connected(peer.id, peer.addresses, dialled, this.addresses);
@@ -382,6 +387,7 @@ export class Libp2pTransport implements Transport {
     const { peer } = link;
     if (this.links.get(peer.id) !== link) return;
     this.links.delete(peer.id);
+    this.instances.dropped(peer.id);
     this.peersGauge.set(this.links.size);
     this.deps.log.info('disconnected', { peer: peer.id, node: peer.name });
     for (const listener of this.listeners) listener.onDisconnected(peer);

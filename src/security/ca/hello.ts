@@ -9,6 +9,12 @@ export interface PeerFormats {
   readonly level: number;
 }
 
+/** One boot of the peer's machine. */
+interface HelloInstance {
+  readonly id: string;
+  readonly uptimeMs: number;
+}
+
 /** Of builds that do not say it. */
 const UNSAID: PeerFormats = { formats: { oldest: 1, newest: 1 }, level: 1 };
 
@@ -21,11 +27,31 @@ export function membershipHello(
   addresses: readonly string[],
   { formats, level }: PeerFormats = UNSAID,
   hosts?: readonly string[],
+  instance?: HelloInstance,
 ): Uint8Array {
   const record = Buffer.from(identity.membership).toString('base64');
   return Buffer.from(
-    JSON.stringify({ version: 1, record, addresses, formats: [formats.oldest, formats.newest], level, hosts }),
+    JSON.stringify({
+      version: 1,
+      record,
+      addresses,
+      formats: [formats.oldest, formats.newest],
+      level,
+      hosts,
+      instance,
+    }),
   );
+}
+
+/** Undefined for older builds, and for a hello that {@link verifyHello} refuses as unreadable. */
+export function instanceInHello(hello: Uint8Array): HelloInstance | undefined {
+  try {
+    const { id, uptimeMs } = (JSON.parse(Buffer.from(hello).toString()) as { instance: Record<string, unknown> })
+      .instance;
+    return typeof id === 'string' && typeof uptimeMs === 'number' ? { id, uptimeMs } : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Judges a hello of a peer whose id the connection has proved. */

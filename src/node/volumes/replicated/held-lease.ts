@@ -127,9 +127,19 @@ export class HeldLease {
         log.debug('failed to read a volume', { volume, error: errorText(error) }),
       );
     }
+    // Not in the next renewal, which may be waiting for an answer that never comes.
+    if (this.isUnfenced) void this.fenceIfReplaceable();
     if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < RENEW_MS)) return;
     this.isRenewing = true;
     void this.tryToRenew().finally(() => (this.isRenewing = false));
+  }
+
+  /** Gives an unfenced volume a deadline if this machine is no longer in every majority, as when it was removed. */
+  async fenceIfReplaceable(): Promise<void> {
+    if (this.isOver || this.deps.isInEveryMajority()) return;
+    await this.armGuard().catch((error: unknown) => {
+      this.deps.log.error('failed to set the deadline of a volume', { volume: this.volume, error: errorText(error) });
+    });
   }
 
   surpass(term: number): void {
@@ -245,7 +255,7 @@ export class HeldLease {
     if (this.isOver) return;
     if (written) {
       this.lease = written;
-      this.isUnfenced = isUnfenced;
+      this.isUnfenced = isUnfenced && isInEveryMajority();
       return this.renewed(askedMs);
     }
     const lease = await writer.read(volume);

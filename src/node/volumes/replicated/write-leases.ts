@@ -95,9 +95,9 @@ export class WriteLeases implements Service {
     return Promise.resolve();
   }
 
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     for (const cancel of this.cancels.splice(0)) cancel();
-    return Promise.resolve();
+    await Promise.all([...this.held.values()].map((held) => held.fenceIfReplaceable()));
   }
 
   /** Volumes that this node may write to now, with how often each had another holder before. */

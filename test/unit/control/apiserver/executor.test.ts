@@ -67,6 +67,13 @@ describe('the write executor', () => {
     await assert.rejects(client.get(CONFIGMAPS, 'default', 'one'), isNotFound);
   });
 
+  it('answers the update of a Lease that was deleted meanwhile with a conflict', async () => {
+    const leases = ref('coordination.k8s.io', 'leases', 'Lease');
+    const lease = await client.update(leases, { metadata: { name: 'one', namespace: 'default' } });
+    await client.delete(leases, 'default', 'one');
+    await assert.rejects(client.update(leases, lease), isConflict);
+  });
+
   it('makes names from generateName', async () => {
     const unnamed: KubeObject = { metadata: { generateName: 'gen-', namespace: 'default' } };
     const made = await client.create(CONFIGMAPS, unnamed);

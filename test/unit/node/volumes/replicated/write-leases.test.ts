@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { seededRandom } from '../../../../../src/base/random.js';
+import { serviceUnavailable } from '../../../../../src/api/errors.js';
 import { LEASES } from '../../../../../src/api/resource.js';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
 import { Informer } from '../../../../../src/client/informer.js';
-import { LEASE_NAMESPACE, RENEW_MS, TAKE_MS } from '../../../../../src/node/volumes/replicated/lease-plan.js';
+import { LEASE_NAMESPACE, LEAST_SNAPSHOT, RENEW_MS, STOP_MS, TAKE_MS } from '../../../../../src/node/volumes/replicated/lease-plan.js';
+import type { Receipt } from '../../../../../src/node/volumes/replicated/receipts.js';
 import { WriteLeases } from '../../../../../src/node/volumes/replicated/write-leases.js';
 import { memoryReceipts } from '../../../../../src/testing/sim-receipts.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
@@ -16,25 +18,30 @@ describe('the right to write to a volume', () => {
   let clock: ManualClock;
   let client: MemoryClient;
   let gone: string[];
+  let peers: string[];
+  let diskOfA: Map<string, Receipt>;
+  /** What each boot has told its guard last. */
+  const deadlines = new Map<string, number>();
   let a: WriteLeases;
   let b: WriteLeases;
 
-  async function machine(node: string): Promise<WriteLeases> {
+  async function machine(node: string, boot = node, disk = new Map<string, Receipt>(), uptimeMs = 0): Promise<WriteLeases> {
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
     const leases = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
     const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY] });
-    const acts = { discard: done, restore: done, stopWriters: done, onRenewed: done, onReleased: done };
+    const acts = { discard: done, restore: done, stopWriters: done, onReleased: done };
     const own = new WriteLeases(
       {
         ...deps,
         ...acts,
         leases,
         local,
-        instance: { id: node, uptimeMs: () => 0 },
-        receipts: memoryReceipts(),
+        instance: { id: boot, uptimeMs: () => uptimeMs },
+        onRenewed: (_, forMs) => Promise.resolve(void deadlines.set(boot, forMs)),
+        receipts: memoryReceipts(disk),
         saveLineage: () => Promise.resolve(),
-        isInEveryMajority: () => false,
-        isRemoved: () => false,
+        isInEveryMajority: () => peers.length <= 2 && peers.includes(node),
+        isRemoved: (name) => !peers.includes(name),
         onFenced: () => undefined,
         ownerOf: () => undefined,
         isGone: (name) => gone.includes(name),
@@ -59,7 +66,9 @@ describe('the right to write to a volume', () => {
     clock = new ManualClock();
     client = new MemoryClient({ clock, random: seededRandom(1) });
     gone = [];
-    [a, b] = [await machine('a'), await machine('b')];
+    peers = ['a', 'b', 'c'];
+    diskOfA = new Map();
+    [a, b] = [await machine('a', 'a', diskOfA), await machine('b')];
     await a.acquire('v');
   });
 
@@ -130,5 +139,69 @@ describe('the right to write to a volume', () => {
     const arrive = () => b.unlessMine('v', async () => void removals++);
     await Promise.all([arrive(), b.acquire('v'), arrive()]);
     assert.deepEqual([holder(), removals], ['b', 1]);
+  });
+
+  const lease = () => client.all<Lease>(LEASES)[0] as Lease;
+  const refused = (one: WriteLeases, why: RegExp) => Promise.all([assert.rejects(one.acquire('v'), why), pass(TAKE_MS)]);
+
+  it('goes on without a wait after a restart of the agent, and after a reboot', async () => {
+    await a.stop();
+    const restarted = await machine('a', 'a', diskOfA);
+    await restarted.acquire('v');
+    await restarted.stop();
+    const rebooted = await machine('a', 'second boot', diskOfA, TAKE_MS);
+    await rebooted.acquire('v');
+    assert.deepEqual([restarted.holding().get('v'), rebooted.holding().get('v')], [2, 3]);
+  });
+
+  it('stays with the original beside a clone, also one that has the same boot id', async () => {
+    const image = new Map(diskOfA);
+    await pass(RENEW_MS);
+    for (const boot of ['clone', 'a']) await refused(await machine('a', boot, new Map(image), TAKE_MS), /a clone of node a/);
+    assert.equal(a.holding().get('v'), 2);
+  });
+
+  it('is adopted from an older release, which has left the annotations of an earlier boot', async () => {
+    await a.stop();
+    await client.update(LEASES, { ...lease(), spec: { ...lease().spec, renewTime: '2030-01-01T00:00:00.000000Z' } });
+    const upgraded = await machine('a', 'second boot');
+    await upgraded.acquire('v');
+    assert.equal(upgraded.holding().get('v'), 2);
+  });
+
+  describe('with two peers', () => {
+    beforeEach(async () => {
+      peers = ['a', 'b'];
+      await pass(RENEW_MS);
+      client.failNext({ verb: 'update', times: Infinity, error: serviceUnavailable('no majority') });
+      await pass(2 * TAKE_MS);
+    });
+
+    it('lasts without a majority, also through a restart of the agent', async () => {
+      await a.stop();
+      await (await machine('a', 'a', diskOfA)).acquire('v');
+      assert.equal(deadlines.get('a'), Infinity);
+    });
+
+    it('is not taken after a third peer has joined unnoticed, not even by an older release', async () => {
+      await a.stop();
+      peers = ['a', 'b', 'c'];
+      await refused(b, /keeps it without a majority/);
+      assert.equal(lease().metadata.annotations?.[LEAST_SNAPSHOT], '3.0');
+    });
+
+    it('gets a deadline when the agent ends because its peer was removed', async () => {
+      peers = ['b'];
+      await a.stop();
+      assert.equal(deadlines.get('a'), STOP_MS);
+    });
+  });
+
+  it('goes to the other of two peers when its holder is removed by force', async () => {
+    peers = ['a', 'b'];
+    await firstIsLost();
+    peers = ['b'];
+    await b.acquire('v');
+    assert.equal(holder(), 'b');
   });
 });
