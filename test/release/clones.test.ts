@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Database } from '../../scripts/chaos.d/database.js';
 import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
+import { unmountBelow } from '../../src/node/volumes/mounts.js';
 import { TAKE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
@@ -31,6 +32,7 @@ describe('two peers with a replicated volume', function () {
 
   async function bootCloneOf(host: number): Promise<void> {
     const [original, clone] = [cluster.agent(host), cluster.agent(SPARE)];
+    await unmountBelow(clone.dataDir);
     await rm(clone.dataDir, { recursive: true, force: true });
     // Frozen, so that the copy is of one instant.
     process.kill(original.pid, 'SIGSTOP');
@@ -81,7 +83,9 @@ describe('two peers with a replicated volume', function () {
     await cluster.agent(writer).start();
     // Nothing must happen for longer than a writer may go on without renewals.
     await sleep(TAKE_MS);
-    await eventually('the status lists the volume', WAIT_MS, async () => /default\/data-database-0/.test(await status()));
+    await eventually('the status lists the volume', WAIT_MS, async () =>
+      /default\/data-database-0/.test(await status()),
+    );
     await database.settled(WAIT_MS);
     await cluster.lab.heal(other.host);
     await other.start();

@@ -45,7 +45,8 @@ class History {
     clone: (machine) => {
       const { world } = this;
       // Only the mesh keeps a clone from an unfenced volume: ADR 48 lists that limit.
-      const mayBeUnfenced = world.machines.some(({ peers }) => peers.length < 3) || (world.lease && isUnfenced(world.lease));
+      const mayBeUnfenced =
+        world.machines.some(({ peers }) => peers.length < 3) || (world.lease && isUnfenced(world.lease));
       if (mayBeUnfenced || world.machines.length > world.peers.length) return;
       const image = (world.random.int(2) === 0 && this.images.get(machine.name)) || machine.image;
       const clone = new VolumeMachine(world, machine.name, image.copy(), `${machine.name}'`);

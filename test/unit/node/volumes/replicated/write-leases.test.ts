@@ -5,7 +5,13 @@ import { serviceUnavailable } from '../../../../../src/api/errors.js';
 import { LEASES } from '../../../../../src/api/resource.js';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
 import { Informer } from '../../../../../src/client/informer.js';
-import { LEASE_NAMESPACE, LEAST_SNAPSHOT, RENEW_MS, STOP_MS, TAKE_MS } from '../../../../../src/node/volumes/replicated/lease-plan.js';
+import {
+  LEASE_NAMESPACE,
+  LEAST_SNAPSHOT,
+  RENEW_MS,
+  STOP_MS,
+  TAKE_MS,
+} from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import type { Receipt } from '../../../../../src/node/volumes/replicated/receipts.js';
 import { WriteLeases } from '../../../../../src/node/volumes/replicated/write-leases.js';
 import { memoryReceipts } from '../../../../../src/testing/sim-receipts.js';
@@ -25,7 +31,12 @@ describe('the right to write to a volume', () => {
   let a: WriteLeases;
   let b: WriteLeases;
 
-  async function machine(node: string, boot = node, disk = new Map<string, Receipt>(), uptimeMs = 0): Promise<WriteLeases> {
+  async function machine(
+    node: string,
+    boot = node,
+    disk = new Map<string, Receipt>(),
+    uptimeMs = 0,
+  ): Promise<WriteLeases> {
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
     const leases = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
     const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY] });
@@ -142,7 +153,8 @@ describe('the right to write to a volume', () => {
   });
 
   const lease = () => client.all<Lease>(LEASES)[0] as Lease;
-  const refused = (one: WriteLeases, why: RegExp) => Promise.all([assert.rejects(one.acquire('v'), why), pass(TAKE_MS)]);
+  const refused = (one: WriteLeases, why: RegExp) =>
+    Promise.all([assert.rejects(one.acquire('v'), why), pass(TAKE_MS)]);
 
   it('goes on without a wait after a restart of the agent, and after a reboot', async () => {
     await a.stop();
@@ -157,7 +169,8 @@ describe('the right to write to a volume', () => {
   it('stays with the original beside a clone, also one that has the same boot id', async () => {
     const image = new Map(diskOfA);
     await pass(RENEW_MS);
-    for (const boot of ['clone', 'a']) await refused(await machine('a', boot, new Map(image), TAKE_MS), /a clone of node a/);
+    for (const boot of ['clone', 'a'])
+      await refused(await machine('a', boot, new Map(image), TAKE_MS), /a clone of node a/);
     assert.equal(a.holding().get('v'), 2);
   });
 
