@@ -18,9 +18,8 @@ const PATRONI_STATE: ReadonlyMap<string, readonly string[]> = new Map([
 /** Patroni's default for the label that holds the name of its cluster. */
 const PATRONI_SCOPE = 'cluster-name';
 
-/** `name` is passed separately because it is part of the object's key. */
 export function isLeaderLock(name: string, object: KubeObject): boolean {
-  const { annotations = {} } = object.metadata;
+  const annotations = object.metadata.annotations ?? {};
   if (Object.hasOwn(annotations, CLIENT_GO_LEADER)) return true;
   // Patroni's leader lock. These stay when the leader releases it, and in Endpoints its name has no suffix.
   if (Object.hasOwn(annotations, 'acquireTime') && Object.hasOwn(annotations, 'renewTime')) return true;
@@ -29,7 +28,8 @@ export function isLeaderLock(name: string, object: KubeObject): boolean {
 
 /** Named `<scope>-config` and so on, with the scope in a label whose key is configurable. */
 function isPatroniState(name: string, object: KubeObject): boolean {
-  const { annotations = {}, labels = {} } = object.metadata;
+  const annotations = object.metadata.annotations ?? {};
+  const labels = object.metadata.labels ?? {};
   const keys = PATRONI_STATE.get(name.slice(name.lastIndexOf('-') + 1));
   if (!keys) return false;
   const isScope = (value: string | undefined) => value !== undefined && name.startsWith(`${value}-`);
