@@ -41,7 +41,7 @@ export interface Ending {
 export async function recordEnding(client: Client, ending: Ending): Promise<void> {
   const metadata = {
     namespace: FENCING_NAMESPACE,
-    name: `ending-${shortHash(ending.id, String(ending.epoch))}`,
+    name: `register-ending-${shortHash(ending.id, String(ending.epoch))}`,
     labels: { [ENDING]: ending.namespace },
     annotations: { [ENDING]: JSON.stringify(ending) },
   };
