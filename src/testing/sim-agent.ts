@@ -12,10 +12,12 @@ import { createStore, type StoreSettings } from '../agent/store.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { KindRegistry } from '../api/schema/registry.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
+import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import { noMetrics } from '../base/metrics.js';
 import type { Client } from '../client/client.js';
 import { PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
+import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
 import { createApiPipeline } from '../control/apiserver/pipeline.js';
 import { registerMetricsKinds } from '../control/apiserver/resourcemetrics/kinds.js';
@@ -27,8 +29,8 @@ import type { MeshView } from '../agent/mesh.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { ClaimVolumes } from '../node/volumes/claims/claim-volumes.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
-import { originOf } from '../node/volumes/trash/origin.js';
-import { Trash } from '../node/volumes/trash/trash.js';
+import { TrashKeeper } from '../node/volumes/trash/keeper.js';
+import { DAY_MS, type Trash } from '../node/volumes/trash/trash.js';
 import { Membership } from '../p2p/membership.js';
 import type { PeerId } from '../p2p/transport.js';
 import { SimCluster, type ProcessParts, type SimClusterOptions, type SimPeer, type SimProcess } from './sim-cluster.js';
@@ -72,6 +74,10 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
 }
 
 type Surroundings = Pick<MeshView, 'tcpProbe' | 'podAnswers'> & { readonly kubelets: KubeletReader };
+
+/** A clock whose monotonic time includes what {@link WholeCluster.skip} skipped. */
+const withSkippedTime = (clock: Clock, machine: SimMachine): Clock =>
+  Object.assign(Object.create(clock) as Clock, { monotonicMs: () => clock.monotonicMs() + machine.skippedMs });
 
 function createAgent(
   parts: ProcessParts,
@@ -128,12 +134,18 @@ function createAgent(
   const pool = onClock(machine.volumes, clock);
   const claims = new Informer<PersistentVolumeClaim>(node, PERSISTENTVOLUMECLAIMS);
   const volumes = new Informer<PersistentVolume>(node, PERSISTENTVOLUMES);
-  const trash = new Trash({
-    log,
-    disk: onClock(machine.trash, clock),
-    clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.monotonicMs() + machine.skippedMs },
-    originOf: (volume) => originOf(volumes.get('', volume)),
-  });
+  const keeper = new TrashKeeper(
+    {
+      ...node,
+      clock: withSkippedTime(clock, machine),
+      events: createEventRecorder(node, { component: 'kubelet', host: id }),
+      disk: onClock(machine.trash, clock),
+      volumes,
+    },
+    id,
+    SETTINGS.volumeTrashDays * DAY_MS,
+  );
+  const { trash } = keeper;
   const provisioner = localProvisioner(
     {
       ...node,
@@ -193,6 +205,7 @@ function createAgent(
     ...added,
     nodes,
     provisioner,
+    keeper,
     claims,
     volumes,
     kubelet,

@@ -1,0 +1,122 @@
+/** The faults of the data histories. Each lasts until the next repair, so they overlap. */
+import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import type { World } from './world.js';
+
+export const DAY_MS = 86_400_000;
+
+export type Fault = (world: World, peer: SimPeer) => void | Promise<void>;
+
+const ids = (peers: readonly SimPeer[]) => peers.map(({ id }) => id);
+
+/** Long enough for the peers to forget deletions; the longer ones outlast the trash. */
+export async function passDays(world: World, days = world.pick([2, 6, 10, 21]) ?? 0): Promise<void> {
+  world.note(`pass-days ${days}`);
+  await world.inspect();
+  world.cluster.skip(days * DAY_MS);
+  await world.sleep(2_000);
+}
+
+export const isolate: Fault = (world, peer) => {
+  const { peers, network } = world.cluster.sim;
+  world.note(`isolate ${peer.id}`);
+  for (const other of peers) if (other !== peer) network.cut(peer.id, other.id);
+};
+
+/** Replaces earlier cuts, so peers change sides without a repair in between. */
+const split: Fault = (world) => {
+  const { peers, network } = world.cluster.sim;
+  const sides: SimPeer[][] = world.random.int(4) === 0 ? [[], [], []] : [[], []];
+  for (const peer of peers) world.pick(sides)?.push(peer);
+  world.note(`split ${sides.map((side) => ids(side).join('')).join(' | ')}`);
+  network.partition(sides.map(ids));
+};
+
+const powerOff: Fault = (world, peer) => {
+  world.note(`power-off ${peer.id}`);
+  return world.cluster.losePower(peer);
+};
+
+const kill: Fault = (world, peer) => {
+  world.note(`kill ${peer.id}`);
+  peer.crash();
+};
+
+const freeze: Fault = (world, peer) => {
+  const ms = 500 + world.random.int(12_000);
+  world.note(`freeze ${peer.id} ${ms}`);
+  world.ledger.noteAbsence(peer.id, ms);
+  peer.freeze(ms);
+};
+
+/** The pool, and in half of the cases the store on the same disk. */
+const fillDisk: Fault = (world, peer) => {
+  const withStore = world.random.int(2) === 0;
+  world.note(`full-disk ${peer.id}${withStore ? ' with the store' : ''}`);
+  world.cluster.machineOf(peer.id).volumes.isFull = true;
+  if (withStore) peer.disk.fill();
+};
+
+/** The wall clock stays wrong until the end, as it does without a time daemon. */
+const wrongClock: Fault = (world, peer) => {
+  const minutes = world.pick([-3_000, -10, 10, 3_000]) ?? 0;
+  world.note(`wrong-clock ${peer.id} ${minutes} min`);
+  peer.jump(minutes * 60_000);
+};
+
+/** Machines come back while the network stays as it is. */
+const startAll: Fault = async (world) => {
+  for (const peer of world.ledger.members.filter(({ isUp }) => !isUp)) {
+    world.note(`start ${peer.id}`);
+    peer.disk.free();
+    await peer.start();
+  }
+};
+
+export async function repair(world: World): Promise<void> {
+  const { cluster, ledger } = world;
+  world.note('repair');
+  await world.inspect();
+  cluster.sim.network.heal();
+  for (const peer of cluster.sim.peers) {
+    peer.disk.free();
+    cluster.machineOf(peer.id).volumes.isFull = false;
+  }
+  for (const peer of cluster.sim.peers) if (!peer.isUp && !peer.removed) await peer.start();
+  ledger.update();
+}
+
+/**
+ * A machine boots with the store that it had earlier, beside its current volumes. A peer that forgets its votes can break any
+ * majority protocol, so the others are complete before and until it has caught up.
+ */
+const oldStore: Fault = async (world, peer) => {
+  const { cluster, ledger, oldDisks } = world;
+  const isSettled = () => cluster.sim.isSettled(ledger.members);
+  const old = oldDisks.get(peer);
+  if (!old || ledger.members.length < 3) return;
+  await repair(world);
+  if (!(await world.waitFor(isSettled, 20_000))) return;
+  world.note(`old-store ${peer.id}`);
+  await cluster.losePower(peer);
+  peer.disk.restore(old);
+  await world.sleep(3_000);
+  await peer.start();
+  await world.waitFor(isSettled, 20_000);
+};
+
+/** A history starts with one of these. */
+export const OUTAGES: readonly (readonly [weight: number, Fault])[] = [
+  [5, isolate],
+  [3, split],
+  [3, powerOff],
+  [1, kill],
+];
+
+export const OTHER_FAULTS: typeof OUTAGES = [
+  [1, freeze],
+  [1, wrongClock],
+  [2, fillDisk],
+  [2, startAll],
+  [2, oldStore],
+  [1, (world) => passDays(world)],
+];

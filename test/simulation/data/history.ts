@@ -1,0 +1,140 @@
+/**
+ * One seeded data history: applications with volumes, then rounds of a fault and some commands, then a repair and more than the
+ * trash time. Each history uses a random subset of the applications, faults and commands, because a short history finds what it
+ * does often (Groce et al., "Swarm testing", 2012).
+ */
+import { seededRandom } from '../../../src/base/random.js';
+import type { WholeClusterOptions } from '../../../src/testing/sim-agent.js';
+import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import {
+  apply,
+  applyEverywhere,
+  COMMANDS,
+  createClaim,
+  reuseNamespace,
+  type Command,
+  type Project,
+} from './commands.js';
+import { OTHER_FAULTS, OUTAGES, passDays, repair } from './faults.js';
+import { LOCK_STYLES, LockCandidates } from './locks.js';
+import { APPS } from './manifests.js';
+import { World } from './world.js';
+
+const PEERS = [2, 3, 3, 3, 3, 3, 4, 5];
+/** How long after the last repair the peers must agree and the claims must be bound. */
+const SETTLE_MS = 60_000;
+/** How long the controllers get to act on the merged state before it is judged. */
+const AFTERMATH_MS = 8_000;
+
+export interface DataHistory {
+  readonly problems: readonly string[];
+  readonly steps: readonly string[];
+  /** What became of the data, and how often the lock moved. */
+  readonly outcomes: Readonly<Record<string, number>>;
+  readonly events: number;
+}
+
+type Weighted<T> = readonly (readonly [weight: number, T])[];
+
+/** Drops about half of the choices, and returns a function that draws from the rest. */
+function swarm<T>({ random }: World, all: Weighted<T>): () => T {
+  const kept = all.filter(() => random.int(2) === 0);
+  const lots = (kept.length > 0 ? kept : all).flatMap(([weight, one]) => Array.from({ length: weight }, () => one));
+  return () => lots[random.int(lots.length)] as T;
+}
+
+export async function runDataHistory(seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> {
+  const world = await World.boot(seed, PEERS[seededRandom(seed).int(PEERS.length)] ?? 3, onLog);
+  const { cluster, invariants } = world;
+  const style = world.random.int(3) === 0 ? world.pick(LOCK_STYLES) : undefined;
+  const lock = style && new LockCandidates(cluster, style, (text) => world.problem(text));
+  try {
+    await cluster.sim.until(
+      disturb(world).then(() => settle(world)),
+      1_200_000,
+      'the history',
+    );
+  } finally {
+    world.end();
+  }
+  return {
+    problems: [...world.problems].map(([text, ms]) => `${text} (at ${ms.toFixed(0)} ms)`),
+    steps: world.steps,
+    outcomes: {
+      kept: invariants.count('volume'),
+      trashed: invariants.count('trash'),
+      erased: invariants.count('erased'),
+      retained: invariants.retained.size,
+      takeovers: lock?.takeovers ?? 0,
+    },
+    events: cluster.sim.clock.eventCount,
+  };
+}
+
+async function disturb(world: World): Promise<void> {
+  const { random, ledger } = world;
+  const [nextFault, nextCommand] = [swarm(world, [...OUTAGES, ...OTHER_FAULTS]), swarm(world, COMMANDS)];
+  const projectIn = (namespace: string): Project => {
+    const apps = APPS.filter((app) => random.int(3) < (app === 'plain' ? 2 : 1));
+    return { namespace, apps: apps.length > 0 ? apps : ['plain'] };
+  };
+  // The first runs before any fault, and the second is created during them.
+  const [running, planned] = [projectIn('shop'), projectIn('blog')];
+  const type = async (command: Command, project: Project) => {
+    const peer = world.pick(ledger.members.filter(({ isUp }) => isUp));
+    if (peer) await command(world, peer, project);
+  };
+  const work = async (project: Project, first?: Command) => {
+    if (first) await type(first, project);
+    for (let left = random.int(first ? 2 : 3); left > 0; left--) {
+      await world.sleep(random.int(2_000));
+      await type(nextCommand(), project);
+    }
+  };
+  // Strikes while the commands and their consequences are under way.
+  const interrupt = async () => {
+    if (random.int(3) > 0) return;
+    await world.sleep(random.int(2) === 0 ? random.int(100) : random.int(3_000));
+    await swarm(world, OUTAGES)()(world, world.pick(ledger.members) as SimPeer);
+    ledger.update();
+  };
+  await type(apply, running);
+  if (random.int(4) === 0) await type(createClaim, planned);
+  // A peer that leaves is assumed to lack the last five seconds of writes, so shorter and longer waits differ.
+  await world.sleep(random.int(4) === 0 ? random.int(3_000) : 8_000);
+  for (const peer of ledger.members) world.oldDisks.set(peer, peer.disk.contents);
+  const rounds = world.pick([1, 1, 2, 2, 3]) ?? 1;
+  for (let round = 1; round <= rounds; round++) {
+    const fault = round === 1 ? swarm(world, OUTAGES)() : nextFault();
+    await fault(world, world.pick(ledger.members) as SimPeer);
+    ledger.update();
+    await world.sleep(random.int(4) === 0 ? random.int(1_000) : 3_000);
+    const [change, creation] =
+      round === 1
+        ? [world.pick([reuseNamespace, undefined, undefined]), world.pick([apply, applyEverywhere, undefined])]
+        : [];
+    // The longer waits outlast the eviction of pods.
+    const lasting = world.sleep(random.int(3) === 0 ? 12_000 + random.int(8_000) : random.int(5_000));
+    await Promise.all([work(running, change), work(planned, creation), lasting, interrupt()]);
+    await world.sleep(random.int(2_000));
+    if (round < rounds && random.int(3) === 0) await repair(world);
+  }
+}
+
+/** Repairs everything, lets the trash time pass, and checks the final state. */
+export async function settle(world: World): Promise<void> {
+  const { cluster, ledger, invariants } = world;
+  const unsettled = () =>
+    cluster.sim.isSettled(ledger.members)
+      ? invariants.unsettled(ledger.members[0] as SimPeer)
+      : ['the peers do not converge'];
+  await repair(world);
+  await world.waitFor(() => cluster.sim.isSettled(ledger.members), SETTLE_MS);
+  await world.sleep(AFTERMATH_MS);
+  await passDays(world, 8);
+  // The trash is looked at every five seconds.
+  if (invariants.count('trash') > 0) await world.sleep(3_500);
+  await world.waitFor(() => unsettled().length === 0, SETTLE_MS);
+  await world.inspect();
+  for (const text of unsettled()) world.problem(text);
+}

@@ -1,0 +1,151 @@
+/**
+ * The invariants of the data histories, checked on the simulated disks and against the {@link Ledger}. Every violation is one line
+ * that starts with the name of its invariant.
+ *
+ * | invariant | holds |
+ * |---|---|
+ * | `erased` | data is erased only after its deletion and the trash time, or early on a full disk, or by `trash purge` |
+ * | `reclaimed` | data leaves its volume only after a deletion that can have reached a majority |
+ * | `claim` | a claim that nobody deleted stays bound to its data; the loser of a conflict is retained, listed and out of use |
+ * | `job` | a Job is not Failed, on any peer, if its pods ran undisturbed |
+ * | `lock` | at most one candidate leads at a time; checked in `locks.ts` |
+ */
+import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import { nodesOfVolume } from '../../../src/api/storage/claims.js';
+import type { Job } from '../../../src/api/types/batch-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
+import { conflictsIn } from '../../../src/store/replication/conflict-log.js';
+import type { WholeCluster } from '../../../src/testing/sim-agent.js';
+import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import { findAt, listAt, type Ledger } from './ledger.js';
+
+/** The documented default, and deliberately not the product's constant. */
+export const TRASH_MS = 7 * 86_400_000;
+/** The disks are inspected at intervals, and the machines' clocks drift. */
+const TOLERANCE_MS = 5_000;
+
+/** The records that pods wrote to one volume, followed wherever they go. */
+interface Data {
+  readonly machine: string;
+  volume: string;
+  place: 'volume' | 'trash' | 'erased';
+  /** When it was last seen in a volume. */
+  liveMs: number;
+  mayBePurged: boolean;
+  length: number;
+  /** It grew between the last two inspections. */
+  isWritten: boolean;
+}
+
+export class Invariants {
+  private readonly data = new Map<readonly string[], Data>();
+  private readonly ran = new Set<string>();
+  /** Volumes that lost a conflict. */
+  readonly retained = new Set<string>();
+
+  constructor(
+    private readonly cluster: WholeCluster,
+    private readonly ledger: Ledger,
+    private readonly onProblem: (text: string) => void,
+  ) {}
+
+  count(place: Data['place']): number {
+    return [...this.data.values()].filter((data) => data.place === place).length;
+  }
+
+  /** An administrator asked to erase this entry of the trash. */
+  notePurge(records: readonly string[]): void {
+    const data = this.data.get(records);
+    if (data) data.mayBePurged = true;
+  }
+
+  /** What must hold at all times. */
+  async check(): Promise<void> {
+    for (const machine of this.cluster.machines.values())
+      for (const { uid } of await machine.running()) this.ran.add(uid);
+    for (const id of this.cluster.machines.keys()) this.checkDisk(id);
+    for (const peer of this.cluster.sim.up) for (const job of listAt<Job>(peer, JOBS)) this.checkJob(job);
+  }
+
+  private checkDisk(id: string): void {
+    const { volumes: pool, trash, skippedMs } = this.cluster.machineOf(id);
+    const nowMs = this.cluster.sim.clock.monotonicMs() + skippedMs;
+    for (const [volume, records] of pool.contents) {
+      const growth = { length: records.length, isWritten: records.length > (this.data.get(records)?.length ?? 0) };
+      this.data.set(records, { machine: id, volume, place: 'volume', liveMs: nowMs, mayBePurged: false, ...growth });
+    }
+    const trashed = new Set<readonly string[]>(trash.contents.values());
+    for (const [records, data] of this.data) {
+      if (data.machine !== id || data.place === 'erased' || pool.contents.get(data.volume) === records) continue;
+      const what = `${data.volume} of ${this.claimOf(data)?.key ?? 'no claim'} on ${id}`;
+      if (data.place === 'volume' && !this.isDeleted(data)) this.onProblem(`reclaimed: ${what}, which nobody deleted`);
+      else if (data.place === 'volume' && !this.isDeleted(data, true))
+        this.onProblem(`reclaimed: ${what}, whose deletion no majority knows`);
+      data.mayBePurged ||= pool.isFull;
+      data.place = trashed.has(records) ? 'trash' : 'erased';
+      if (data.place === 'erased' && !data.mayBePurged && nowMs - data.liveMs < TRASH_MS * 0.998 - TOLERANCE_MS)
+        this.onProblem(`erased: ${what}, after ${((nowMs - data.liveMs) / 1000).toFixed(0)} s in the trash`);
+    }
+  }
+
+  private claimOf({ volume }: Data) {
+    return this.ledger.incarnations.get(volume.slice('pvc-'.length));
+  }
+
+  /** An ephemeral volume also goes with a pod that may be evicted. */
+  private isDeleted(data: Data, byMajority = false): boolean {
+    const { uid = '', ownerUid } = this.claimOf(data) ?? {};
+    if (ownerUid !== undefined && (this.ledger.mayBeEvicted(ownerUid) || this.ledger.mayBeSurplus(ownerUid)))
+      return true;
+    const deletions = [data.volume, uid].flatMap((subject) => this.ledger.deletionsOf(subject));
+    return deletions.some(({ isRecorded }) => isRecorded || !byMajority);
+  }
+
+  private checkJob({ metadata: { uid = '', namespace, name }, status }: Job): void {
+    if (
+      !status?.conditions?.some(({ type, status: is }) => ['Failed', 'FailureTarget'].includes(type) && is === 'True')
+    )
+      return;
+    const { ledger } = this;
+    const pods = [...ledger.incarnations.values()].filter(({ ownerUid }) => ownerUid === uid).map((pod) => pod.uid);
+    if (pods.some((pod) => ledger.mayBeEvicted(pod) || ledger.deletionsOf(pod).length > 0)) return;
+    if (pods.some((pod) => this.ran.has(pod)))
+      this.onProblem(`job: ${namespace}/${name} is Failed, but its pod ran undisturbed`);
+  }
+
+  /** What must hold once all faults are repaired and the controllers have caught up. */
+  unsettled(peer: SimPeer): string[] {
+    const claims = listAt<PersistentVolumeClaim>(peer, PERSISTENTVOLUMECLAIMS);
+    const members = new Set<string>(this.ledger.members.map(({ id }) => id));
+    const kept = [...this.data.values()].filter(
+      (data) => data.place === 'volume' && members.has(data.machine) && !this.isDeleted(data),
+    );
+    return kept.flatMap((data) => {
+      const { uid = '', key = 'no claim' } = this.claimOf(data) ?? {};
+      const problem = (text: string) => [`claim: nobody deleted ${key} (${uid}), but ${text}`];
+      const lost = (how: string, evidence: string) => {
+        if (data.isWritten) return problem(`${how} and a pod still writes to it`);
+        const dropped = conflictsIn(peer.replica).map(
+          ({ object, conflict }) => object + JSON.stringify(conflict.dropped),
+        );
+        const isListed = dropped.some((text) => text.includes(uid) && text.includes(evidence));
+        if (isListed) this.retained.add(`${data.machine}/${data.volume}`);
+        return isListed ? [] : problem(`${how} and no conflict lists that`);
+      };
+      const volume = findAt<PersistentVolume>(peer, PERSISTENTVOLUMES, '', data.volume);
+      if (!volume || volume.metadata.deletionTimestamp) return problem('its PersistentVolume is deleted');
+      // One claim that was provisioned on both sides of a partition has two volumes of one name.
+      if (!nodesOfVolume(volume).includes(data.machine))
+        return lost(`its data on ${data.machine} was replaced`, data.machine);
+      const claim = claims.find(({ metadata }) => metadata.uid === uid);
+      if (claim?.metadata.deletionTimestamp) return problem('it is being deleted');
+      if (claim) {
+        const isBound = claim.status?.phase === 'Bound' && claim.spec?.volumeName === data.volume;
+        return isBound && volume.spec?.claimRef?.uid === uid
+          ? []
+          : problem(`it is ${claim.status?.phase} with ${claim.spec?.volumeName}`);
+      }
+      return this.ledger.hasRival(uid) ? lost('it lost its name', uid) : problem('it is gone');
+    });
+  }
+}

@@ -1,0 +1,110 @@
+/** A cluster of whole agents whose pods write to their volumes, under the eyes of the invariants. */
+import { ApiError } from '../../../src/api/errors.js';
+import { seededRandom, type Random } from '../../../src/base/random.js';
+import type { Client } from '../../../src/client/client.js';
+import { WholeCluster, type WholeClusterOptions } from '../../../src/testing/sim-agent.js';
+import { SimClock } from '../../../src/testing/sim-clock.js';
+import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import { Invariants } from './invariants.js';
+import { Ledger } from './ledger.js';
+import { tracer } from './trace.js';
+
+const INSPECT_MS = 250;
+/** A user waits this long for an answer. The request may still succeed afterwards. */
+const PATIENCE_MS = 2_000;
+/** Gateway API's definitions are most of a new cluster's state, and no data history needs them. */
+const SETTINGS = { ingress: false, loadBalancer: false };
+
+export type DiskImage = ReadonlyMap<string, Uint8Array>;
+
+/** By the number of peers. Founding a cluster costs more than a whole history, so histories boot from these disks. */
+const founded = new Map<number, Promise<DiskImage[]>>();
+
+async function found(peers: number): Promise<DiskImage[]> {
+  const clock = new SimClock(Date.UTC(2025, 11, 31, 23, 59));
+  const { sim } = new WholeCluster({ seed: 0, peers, clock, settings: SETTINGS });
+  await sim.found();
+  await clock.run(10_000);
+  for (const peer of sim.peers) peer.crash();
+  return sim.peers.map(({ disk }) => disk.contents);
+}
+
+export class World {
+  readonly random: Random;
+  readonly ledger: Ledger;
+  readonly invariants: Invariants;
+  /** Each with the time at which it first occurred. */
+  readonly problems = new Map<string, number>();
+  /** The faults and commands so far. The first word of each is its kind. */
+  readonly steps: string[] = [];
+  /** An earlier state of each peer's store. */
+  readonly oldDisks = new Map<SimPeer, DiskImage>();
+
+  private constructor(readonly cluster: WholeCluster) {
+    this.random = seededRandom(cluster.sim.options.seed * 6_151 + 3);
+    this.ledger = new Ledger(cluster);
+    this.invariants = new Invariants(cluster, this.ledger, (text) => this.problem(text));
+  }
+
+  /** Resolves when all peers are connected and the controllers run. */
+  static async boot(seed: number, peers: number, onLog?: WholeClusterOptions['onLog']): Promise<World> {
+    if (!founded.has(peers)) founded.set(peers, found(peers));
+    const disks = (await founded.get(peers)) ?? [];
+    const world = new World(new WholeCluster({ seed, peers, settings: SETTINGS, ...(onLog ? { onLog } : {}) }));
+    const { sim } = world.cluster;
+    for (const [i, disk] of disks.entries()) sim.peers[i]?.disk.restore(disk);
+    await sim.until(Promise.all(sim.peers.map((peer) => peer.start())));
+    await sim.clock.run(() => sim.isWhole() && sim.isMeshed(), { what: `seed ${seed}: booting` });
+    if (onLog) sim.every(INSPECT_MS / 5, tracer(sim));
+    sim.every(INSPECT_MS, () => void world.inspect());
+    return world;
+  }
+
+  async inspect(): Promise<void> {
+    this.ledger.update();
+    for (const machine of this.cluster.machines.values()) await machine.letPodsWrite();
+    await this.invariants.check();
+  }
+
+  sleep(ms: number): Promise<void> {
+    return this.cluster.sim.clock.sleep(ms);
+  }
+
+  /** Waits for a condition, but no longer than the limit. Returns whether it holds. */
+  async waitFor(condition: () => boolean, limitMs: number): Promise<boolean> {
+    for (let waitedMs = 0; waitedMs < limitMs && !condition(); waitedMs += INSPECT_MS) await this.sleep(INSPECT_MS);
+    return condition();
+  }
+
+  pick<T>(items: readonly T[]): T | undefined {
+    return items[this.random.int(items.length || 1)];
+  }
+
+  note(step: string): void {
+    const { clock, options } = this.cluster.sim;
+    this.steps.push(step);
+    options.onLog?.(clock.monotonicMs(), '*', 'step', step);
+  }
+
+  problem(text: string): void {
+    if (this.problems.has(text)) return;
+    const { clock, options } = this.cluster.sim;
+    this.problems.set(text, clock.monotonicMs());
+    options.onLog?.(clock.monotonicMs(), '*', 'PROBLEM', text);
+  }
+
+  /** Sends a user's request through a peer. `onRefused` is called if the answer says that nothing was done. */
+  async ask(peer: SimPeer, request: (client: Client) => Promise<unknown>, onRefused?: () => void): Promise<void> {
+    if (!peer.isUp) return onRefused?.();
+    const answered = request(this.cluster.clientOf(peer)).catch((error: unknown) => {
+      if (!(error instanceof ApiError) || error.code === 500) return this.problem(`request: ${String(error)}`);
+      if (error.code !== 504) onRefused?.();
+    });
+    await Promise.race([answered, this.sleep(PATIENCE_MS)]);
+    this.ledger.update();
+  }
+
+  end(): void {
+    for (const peer of this.cluster.sim.peers) peer.crash();
+  }
+}
