@@ -61,6 +61,7 @@ export class VolumeMachine {
   /** Since when a container has the volume. */
   runsSinceMs: number | undefined;
   private isFrozen = false;
+  private hasDeadline = false;
   private isPodHere = false;
   private isStarting = false;
   private bootedMs = 0;
@@ -133,6 +134,7 @@ export class VolumeMachine {
         transport: this.transport(clock),
         guard: {
           hold: (_, ms) => Promise.resolve(this.hold(ms)),
+          ensureDeadline: (_, ms) => Promise.resolve(this.hasDeadline || this.isFrozen ? undefined : this.hold(ms)),
           end: () => pause().then(() => this.fence()),
           release: () => Promise.resolve(this.cancelGuard()),
         },
@@ -176,6 +178,7 @@ export class VolumeMachine {
   private hold(ms: number): void {
     this.cancelGuard();
     this.isFrozen = false;
+    this.hasDeadline = ms !== Infinity;
     if (ms !== Infinity) this.cancelGuard = this.world.clock.timer(ms + GUARD_MS, () => this.fence());
   }
 

@@ -48,6 +48,8 @@ export class InstanceClaim {
     const { own, instance } = this;
     if (typeof id !== 'string' || typeof run !== 'string' || run.length > 64 || id === own.id) return false;
     const isRunning = answers === own.run;
+    // Their answers crossed, and each decided to stay.
+    if (isRunning && stays === true && own.stays) return id < own.id;
     if (isRunning && (stays === true || Number(uptimeMs) > instance.uptimeMs() + SAME_AGE_MS)) return true;
     if (own.answers !== run || (isRunning && !own.stays))
       this.own = { ...own, answers: run, uptimeMs: Math.round(instance.uptimeMs()), stays: isRunning };

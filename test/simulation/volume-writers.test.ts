@@ -61,6 +61,7 @@ class Holder {
         isInEveryMajority: () => false,
         isRemoved: () => false,
         onFenced: () => undefined,
+        ensureDeadline: () => Promise.resolve(),
         ownerOf: () => undefined,
         discard: async () => {
           await clock.sleep(50);

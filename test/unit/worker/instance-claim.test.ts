@@ -22,6 +22,22 @@ describe('two instances of a worker', () => {
     assert.equal(loser(claim('original', 20_000), claim('clone', 21_000)), 'clone');
   });
 
+  it('leave one of them when their answers cross', () => {
+    const [one, other] = [claim('one', 20_000), claim('other', 21_000)];
+    const cross = () => {
+      const [first, second] = [one.own, other.own];
+      return [one.mustYieldTo(second), other.mustYieldTo(first)];
+    };
+    assert.deepEqual(
+      [cross(), cross(), cross()],
+      [
+        [false, false],
+        [false, false],
+        [false, true],
+      ],
+    );
+  });
+
   it('are not seen in a reboot, however often the old claim shows up again', () => {
     const [before, after] = [claim('first boot', 900_000), claim('second boot', 9_000)];
     assert.deepEqual([after.mustYieldTo(before.own), after.mustYieldTo(before.own)], [false, false]);

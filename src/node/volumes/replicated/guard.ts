@@ -57,6 +57,15 @@ export class VolumeGuard {
     else if (await refusesWrites(subvolume)) await this.freeze(subvolume, false);
   }
 
+  /** Sets a deadline only if there is none, and leaves a fenced volume read-only. */
+  async ensureDeadline(volume: string, ms: number): Promise<void> {
+    const untilMs = this.deps.monotonicMs() + ms;
+    await this.turns.take(volume, async () => {
+      if ((await this.remainingMs(volume)) === undefined) await this.noteDeadline(volume, untilMs);
+    });
+    this.start();
+  }
+
   private async noteDeadline(volume: string, untilMs: number) {
     const writers = await this.deps.writersOf(volume);
     if (writers === undefined) return undefined;

@@ -5,6 +5,7 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../keyed-mutex.js';
 import {
   isRolledBack,
+  isUnfenced as hasUnfencedMark,
   leastOf,
   lineageOf,
   releasedLease,
@@ -33,6 +34,8 @@ export interface HeldLeaseDeps {
   readonly onFenced: (volume: string, why: string) => void;
   /** The right to write lasts so long from now, which may be `Infinity`. */
   readonly onRenewed: (volume: string, forMs: number) => Promise<void>;
+  /** Writers that have no deadline get this one. An existing deadline stays. */
+  readonly ensureDeadline: (volume: string, forMs: number) => Promise<void>;
   readonly onReleased: (volume: string) => Promise<void>;
 }
 
@@ -40,6 +43,8 @@ interface Deps extends HeldLeaseDeps {
   readonly writer: LeaseWriter;
   readonly termId: () => string;
   readonly onEnd: () => void;
+  /** Whether this machine is no longer a registered peer. */
+  readonly isSelfRemoved: () => boolean;
 }
 
 export class HeldLease {
@@ -265,10 +270,17 @@ export class HeldLease {
 
   /** Before any write that removes the mark "unfenced": from then on, others may count the time. */
   private async armGuard(): Promise<void> {
-    if (!this.isUnfenced) return;
-    const nowMs = this.deps.clock.monotonicMs();
-    await this.deps.onRenewed(this.volume, STOP_MS);
-    this.renewedMs = nowMs;
+    const { clock, ensureDeadline, isSelfRemoved, onRenewed } = this.deps;
+    if (!this.isUnfenced) {
+      // An earlier agent may have removed the deadline, and a full disk may have cost its receipt.
+      if (this.renewedMs === undefined && hasUnfencedMark(this.lease)) await ensureDeadline(this.volume, STOP_MS);
+      return;
+    }
+    const nowMs = clock.monotonicMs();
+    // The mark does not protect a removed peer, so the others count from its last renewal.
+    const sinceMs = isSelfRemoved() ? (this.renewedMs ?? nowMs) : nowMs;
+    await onRenewed(this.volume, Math.max(0, STOP_MS - (nowMs - sinceMs)));
+    this.renewedMs = sinceMs;
     this.isUnfenced = false;
   }
 

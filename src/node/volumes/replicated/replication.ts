@@ -26,7 +26,7 @@ export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapsh
   readonly nodes: Informer<Node>;
   readonly volumes: Informer<PersistentVolume>;
   readonly disk: ReplicaDisk;
-  readonly guard: Pick<VolumeGuard, 'hold' | 'end' | 'release'>;
+  readonly guard: Pick<VolumeGuard, 'hold' | 'ensureDeadline' | 'end' | 'release'>;
   readonly receipts: ReceiptStore;
   readonly instance: MachineInstance;
   /** The names of the registered peers, witnesses included. Undefined on a worker, and until they are known. */
@@ -52,6 +52,9 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   const stopWriters = (volume: string) => guard.end(volume);
   const replica = new LocalReplica({ ...deps, informer, leases: () => leases, stopWriters }, node);
 
+  // This node is there as soon as any are known.
+  const isGone = (name: string) => nodes.get('', node) !== undefined && nodes.get('', name) === undefined;
+
   async function local(name: string): Promise<OnDisk> {
     await volumes.synced;
     const volume = volumes.get('', name);
@@ -76,9 +79,9 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
         const { name = '', uid } = volumes.get('', volume)?.metadata ?? {};
         return uid === undefined ? undefined : { apiVersion: 'v1', kind: 'PersistentVolume', name, uid };
       },
-      // This node is there as soon as any are known.
-      isGone: (name) => nodes.get('', node) !== undefined && nodes.get('', name) === undefined,
-      isRemoved: (name) => registeredPeers()?.includes(name) === false,
+      isGone,
+      // A worker does not know the registered peers.
+      isRemoved: (name) => (registeredPeers() ? registeredPeers()?.includes(name) === false : isGone(name)),
       isInEveryMajority: () => {
         const peers = registeredPeers() ?? [];
         return peers.includes(node) && peers.length <= 2;
@@ -88,6 +91,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
         warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
       },
       onRenewed: (volume, forMs) => guard.hold(volume, forMs),
+      ensureDeadline: (volume, forMs) => guard.ensureDeadline(volume, forMs),
       onReleased: (volume) => guard.release(volume),
     },
     node,

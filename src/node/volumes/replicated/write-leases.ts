@@ -75,8 +75,11 @@ export class WriteLeases implements Service {
         if (volume === undefined) return;
         this.see(volume, lease);
         // After a restart: what was held goes on being held.
-        if (lease.spec?.holderIdentity === this.node && !this.held.has(volume))
-          this.inBackground(volume, 'failed to adopt a volume lease', () => this.adopt(volume, lease));
+        if (!this.held.has(volume)) {
+          const isNamed = lease.spec?.holderIdentity === this.node;
+          const work = () => (isNamed ? this.adopt(volume, lease) : this.fenceLeftovers(volume));
+          this.inBackground(volume, 'failed to adopt a volume lease', work);
+        }
         this.wake();
       },
       onDelete: ({ metadata }) => {
@@ -201,9 +204,23 @@ export class WriteLeases implements Service {
     return this.track(volume, lease, await this.writer.isStillUnfenced(volume, lease));
   }
 
+  /** Unfenced writers outlive their agent. If the Lease went to another node meanwhile, as after a restore, nothing else stops them. */
+  private async fenceLeftovers(volume: string): Promise<void> {
+    if (this.held.has(volume) || (await this.writer.receipts.of(volume))?.isUnfenced !== true) return;
+    await this.deps.stopWriters(volume);
+    this.deps.onFenced(volume, 'its Lease no longer names this node');
+    await this.writer.receipts.disown(volume);
+  }
+
   private track(volume: string, lease: Lease, isUnfenced = false): HeldLease {
     const onEnd = () => void (this.held.get(volume) === held && this.held.delete(volume));
-    const deps = { ...this.deps, writer: this.writer, termId: () => this.termId(), onEnd };
+    const deps = {
+      ...this.deps,
+      writer: this.writer,
+      termId: () => this.termId(),
+      onEnd,
+      isSelfRemoved: () => this.deps.isRemoved(this.node),
+    };
     const held: HeldLease = new HeldLease(deps, volume, lease, isUnfenced);
     this.held.set(volume, held);
     return held;
@@ -290,6 +307,13 @@ export class WriteLeases implements Service {
     return this.turns.take(volume, async () => {
       const held = this.held.get(volume);
       if (held && held.grant <= grants) await held.release(final, true);
+      // After a reboot `resume` is about to take it back, and the caller must give it back then.
+      if (
+        !held &&
+        !final &&
+        this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume))?.spec?.holderIdentity === this.node
+      )
+        throw new VolumeBusyError(`an earlier boot of node ${this.node} still holds the Lease of volume ${volume}`);
     });
   }
 

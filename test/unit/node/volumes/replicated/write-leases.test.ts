@@ -9,6 +9,7 @@ import {
   LEASE_NAMESPACE,
   LEAST_SNAPSHOT,
   RENEW_MS,
+  renewedAtOf,
   STOP_MS,
   TAKE_MS,
 } from '../../../../../src/node/volumes/replicated/lease-plan.js';
@@ -28,6 +29,7 @@ describe('the right to write to a volume', () => {
   let diskOfA: Map<string, Receipt>;
   /** What each boot has told its guard last. */
   const deadlines = new Map<string, number>();
+  let stopped: string[];
   let a: WriteLeases;
   let b: WriteLeases;
 
@@ -40,7 +42,12 @@ describe('the right to write to a volume', () => {
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
     const leases = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
     const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY] });
-    const acts = { discard: done, restore: done, stopWriters: done, onReleased: done };
+    const acts = {
+      discard: done,
+      restore: done,
+      stopWriters: () => Promise.resolve(void stopped.push(boot)),
+      onReleased: done,
+    };
     const own = new WriteLeases(
       {
         ...deps,
@@ -49,6 +56,8 @@ describe('the right to write to a volume', () => {
         local,
         instance: { id: boot, uptimeMs: () => uptimeMs },
         onRenewed: (_, forMs) => Promise.resolve(void deadlines.set(boot, forMs)),
+        ensureDeadline: (_, forMs) =>
+          Promise.resolve(void (deadlines.get(boot) === Infinity && deadlines.set(boot, forMs))),
         receipts: memoryReceipts(disk),
         saveLineage: () => Promise.resolve(),
         isInEveryMajority: () => peers.length <= 2 && peers.includes(node),
@@ -77,6 +86,7 @@ describe('the right to write to a volume', () => {
     clock = new ManualClock();
     client = new MemoryClient({ clock, random: seededRandom(1) });
     gone = [];
+    stopped = [];
     peers = ['a', 'b', 'c'];
     diskOfA = new Map();
     [a, b] = [await machine('a', 'a', diskOfA), await machine('b')];
@@ -166,6 +176,16 @@ describe('the right to write to a volume', () => {
     assert.deepEqual([restarted.holding().get('v'), rebooted.holding().get('v')], [2, 3]);
   });
 
+  it('is not taken for given back while an earlier boot holds it', async () => {
+    await a.stop();
+    const rebooted = await machine('a', 'second boot');
+    await assert.rejects(rebooted.release('v', undefined), /an earlier boot of node a still holds/);
+    await pass(TAKE_MS);
+    await rebooted.resume('v', false);
+    await rebooted.release('v', undefined);
+    assert.equal(holder(), '');
+  });
+
   it('stays with the original beside a clone, also one that has the same boot id', async () => {
     const image = new Map(diskOfA);
     await pass(RENEW_MS);
@@ -206,6 +226,24 @@ describe('the right to write to a volume', () => {
     it('gets a deadline when the agent ends because its peer was removed', async () => {
       peers = ['b'];
       await a.stop();
+      // The other peer counts from the last renewal, however late this one learns of its removal.
+      assert.equal(deadlines.get('a'), Math.max(0, STOP_MS - (clock.nowMs() - renewedAtOf(lease()))));
+    });
+
+    it('stops writers that outlived their agent when a restored cluster has given the volume away', async () => {
+      await a.stop();
+      assert.equal(deadlines.get('a'), Infinity);
+      await client.update<Lease>(LEASES, { ...lease(), spec: { ...lease().spec, holderIdentity: 'b' } });
+      await machine('a', 'a', diskOfA);
+      await pass(0);
+      assert.deepEqual(stopped, ['a']);
+    });
+
+    it('gets a deadline from an agent that has lost its receipt and is no longer a peer', async () => {
+      await a.stop();
+      peers = ['b'];
+      await machine('a', 'a', new Map());
+      await pass(0);
       assert.equal(deadlines.get('a'), STOP_MS);
     });
   });
