@@ -233,7 +233,7 @@ describe('the right to write to a volume', () => {
     it('stops writers that outlived their agent when a restored cluster has given the volume away', async () => {
       await a.stop();
       assert.equal(deadlines.get('a'), Infinity);
-      await client.update<Lease>(LEASES, { ...lease(), spec: { ...lease().spec, holderIdentity: 'b' } });
+      await client.patch(LEASES, LEASE_NAMESPACE, 'volume-v', 'merge', { spec: { holderIdentity: 'b' } });
       await machine('a', 'a', diskOfA);
       await pass(0);
       assert.deepEqual(stopped, ['a']);
