@@ -51,7 +51,7 @@ Commands:
   chaos           Inject faults into peers and report how the cluster responds
   backup          Back up all objects of the cluster to a file
   restore         Restore a backup into a data directory
-  volume          Back up and restore the data of volumes
+  volume          Back up and restore the data of volumes, and manage their trash
   store           Verify, dump or encrypt the store of a stopped agent
   logs            Print the logs of a container
   exec            Run a command in a container

@@ -67,14 +67,12 @@ export function dnsChallenges(
     const copies = await planCopies(zone, provider, record);
     if (copies.length > 0) {
       // A key that may write only challenges must still get its certificate.
-      await zone
-        .apply(copies)
-        .catch((error: unknown) =>
-          log.warn('could not copy a wildcard record: the host does not resolve during its DNS-01 challenge', {
-            host,
-            error: errorText(error),
-          }),
-        );
+      await zone.apply(copies).catch((error: unknown) =>
+        log.warn('could not copy a wildcard record: the host does not resolve during its DNS-01 challenge', {
+          host,
+          error: errorText(error),
+        }),
+      );
     }
     await zone.apply([{ action: 'add', name, type: 'TXT', values }]);
   }
