@@ -49,6 +49,13 @@ function permissionsOf(role: unknown): Doc {
   );
 }
 
+/** The age of a fixed time grows every day, so a recording keeps the year from which it counts. */
+function withoutAge(cell: string): string {
+  const [, years, days = '0'] = /^(\d+)y(?:(\d+)d)?$/.exec(cell) ?? [];
+  if (years === undefined) return /^\d+s$/.test(cell) ? 'AGE' : cell;
+  return `SINCE ${new Date(Date.now() - (Number(years) * 365 + Number(days)) * DAY_MS).getUTCFullYear()}`;
+}
+
 function walk(value: unknown, sent: string): void {
   if (!isContainer(value)) return;
   if (isDoc(value['metadata']) && value['kind'] !== 'Status') normalizeMetadata(value['metadata'], sent);
@@ -59,7 +66,7 @@ function walk(value: unknown, sent: string): void {
 export function normalize(answer: Answer, sent: string): Answer {
   const body: unknown = JSON.parse(scrub(json(answer.body), sent));
   for (const row of listAt(body, 'rows').filter(isDoc)) {
-    row['cells'] = listAt(row, 'cells').map((cell) => (typeof cell === 'string' && /^\d+s$/.test(cell) ? 'AGE' : cell));
+    row['cells'] = listAt(row, 'cells').map((cell) => (typeof cell === 'string' ? withoutAge(cell) : cell));
   }
   // Descriptions are each project's own text.
   for (const column of listAt(body, 'columnDefinitions').filter(isDoc)) delete column['description'];
