@@ -57,7 +57,7 @@ export const nodesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =
 
 /** Only a deletion that a majority recorded starts the clock of the trash. */
 function disposalOf(content: VolumeSnapshotContent): Disposal {
-  const { namespace, name } = content.spec.volumeSnapshotRef;
+  const { namespace, name } = content.spec.volumeSnapshotRef ?? {};
   const size = content.status?.restoreSize;
   const capacity = size === undefined ? {} : { capacity: Quantity.of(size, 'BinarySI').toString() };
   const claim = namespace && name ? { namespace, name, ...capacity } : undefined;

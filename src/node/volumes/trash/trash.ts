@@ -16,7 +16,7 @@ import type { Area, TrashDisk } from './trash-disk.js';
 
 /** Why data goes to the trash. */
 export interface Disposal {
-  /** Only the reclaim path may say `deleted`. */
+  /** Only the reclaim path, and a standby that drops its copy of another cluster's volume, may say `deleted`. */
   readonly cause: TrashCause;
   /** One word, such as `StaleWriter`, `ReplacedCopy` or `Overwritten`. */
   readonly reason: string;
