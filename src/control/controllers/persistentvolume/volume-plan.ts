@@ -12,7 +12,12 @@
  * | its claim is gone, replaced or has another volume, and no deletion is on record | retained: `Failed` with `Delete`, else `Released` |
  */
 import { annotationOf, ANNOTATION, DATA_FINALIZER, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import { isClaimDeleted, isReclaimedByDeletion, VOLUME_RETAINED } from '../../../api/storage/reclaim.js';
+import {
+  isClaimDeleted,
+  isReclaimedByDeletion,
+  VOLUME_RETAINED,
+  WAITING_FOR_MAJORITY,
+} from '../../../api/storage/reclaim.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 
 export type VolumePhase = 'Available' | 'Bound' | 'Released' | 'Failed';
@@ -63,8 +68,11 @@ export function planVolume(
 
 const policyOf = ({ spec }: PersistentVolume) => spec?.persistentVolumeReclaimPolicy ?? 'Retain';
 
+/** Others may write a reason too, and that stays. */
+const isOwnReason = (reason: string | undefined) => reason === VOLUME_RETAINED || reason === WAITING_FOR_MAJORITY;
+
 function phase({ status }: PersistentVolume, wanted: VolumePhase): VolumeStep {
-  return status?.phase === wanted && !status.reason ? { type: 'none' } : { type: 'phase', phase: wanted };
+  return status?.phase === wanted && !isOwnReason(status.reason) ? { type: 'none' } : { type: 'phase', phase: wanted };
 }
 
 function retained(volume: PersistentVolume, what: string): VolumeStep {
@@ -89,7 +97,7 @@ function released(volume: PersistentVolume, isOrphaned: boolean): VolumeStep {
   const { phase: now, reason } = volume.status ?? {};
   if (now === 'Failed' && reason !== VOLUME_RETAINED) return { type: 'none' };
   const policy = policyOf(volume);
-  if (now !== 'Released' || reason)
+  if (now !== 'Released' || isOwnReason(reason))
     return policy === 'Delete' ? { type: 'release' } : { type: 'phase', phase: 'Released' };
   if (policy === 'Retain') return { type: 'none' };
   if (policy === 'Delete') {
