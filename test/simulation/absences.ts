@@ -137,6 +137,8 @@ export class Absences implements Trait {
     // The notes were written without fsync, which the next write makes up for.
     await this.create(cluster.peers[0] as SimPeer, `configmaps/noted-${++this.sequence}`);
     await this.until(() => cluster.isSettled());
+    // A peer shows a write before its disk has it.
+    await cluster.clock.sleep(CONTACT_MS);
   }
 
   /** Lets time pass until each of the sides has forgotten its deletions so far. */
