@@ -14,6 +14,9 @@ import type { Client } from '../../../client/client.js';
 import { offerOf, readPodClaims, type VolumeOffer } from './pod-claims.js';
 import type { VolumeView } from './volume-view.js';
 
+/** A scheduler that has lost its role gets a conflict for every write, without any wait in between. */
+const SELECT_TRIES = 5;
+
 /** A pod's volumes on the way. */
 export interface Reservation {
   /** Resolves when all are bound. Throws when they will not be on this node; the pod is to be placed anew. */
@@ -77,13 +80,13 @@ export class VolumeBinder {
     const { client } = this.deps;
     const { namespace = '', name = '', uid } = claim.metadata;
     let current = claim;
-    while (annotationOf(current, ANNOTATION.selectedNode) !== node) {
+    for (let tries = 1; annotationOf(current, ANNOTATION.selectedNode) !== node; tries++) {
       const annotations = { ...current.metadata.annotations, [ANNOTATION.selectedNode]: node };
       const next = { ...current, metadata: { ...current.metadata, annotations } };
       try {
         return await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, next);
       } catch (error) {
-        if (!isConflict(error)) throw error;
+        if (!isConflict(error) || tries === SELECT_TRIES) throw error;
         current = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
         if (current.metadata.uid !== uid || isFullyBound(current)) return current;
       }

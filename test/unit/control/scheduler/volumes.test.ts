@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { conflict } from '../../../../src/api/errors.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
@@ -91,6 +92,22 @@ describe('the scheduler and volumes', () => {
     );
     await bind('data', 'made');
     await until('placed', () => nodeOf('web') === selected);
+  });
+
+  it('does not block the process while every write of a claim conflicts, as after the loss of its role', async () => {
+    const update = client.update.bind(client);
+    let refused = 0;
+    let isDeposed = true;
+    client.update = (resource, ...rest) =>
+      resource === PERSISTENTVOLUMECLAIMS && isDeposed && ++refused < 1_000
+        ? Promise.reject(conflict(resource, 'data', 'the role scheduler has another holder'))
+        : update(resource, ...rest);
+    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
+    client.seed<Pod>(PODS, podWith('web', 'data'));
+    await until('a write is refused', () => refused > 0);
+    assert.ok(refused < 1_000, 'no timer ran between the tries');
+    isDeposed = false;
+    await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] !== undefined);
   });
 
   it('places a pod on another node than the first once their volume, shared over NFS, is made', async () => {
