@@ -1,9 +1,12 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
 import { OLDEST_MINOR } from '../api/features/gates.js';
+import { KUBELET_LABEL } from '../api/node-kinds.js';
 import type { KubeObject } from '../api/object.js';
+import { readyCondition } from '../api/readiness.js';
 import { builtInCompiler } from '../api/schema/built-in.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { schemaAt } from '../api/schema/releases.js';
+import type { Node } from '../api/types/core-v1.js';
 import { GENERIC_LAYOUT, layoutOf, type Layout } from '../store/crdt/shape.js';
 import type { KindPolicies, KindPolicy } from '../store/kind-policy.js';
 import { CONFLICT_KIND } from '../store/replication/conflict-log.js';
@@ -58,6 +61,14 @@ function withoutNodeTaints(node: KubeObject): KubeObject {
   return { ...node, spec: taints.length > 0 ? { ...rest, taints } : rest } as KubeObject;
 }
 
+/** Workers and upstream kubelets report `True` or `False` themselves; `Unknown` is set when their Lease is not renewed. */
+const contactWith: NonNullable<KindPolicies['contactWith']> = (name, get) => {
+  const node = get({ group: '', resource: 'nodes', namespace: '', name }) as Node | undefined;
+  const ready = readyCondition(node);
+  if (!ready || node?.metadata.labels?.[KUBELET_LABEL] === undefined) return undefined;
+  return ready.status === 'Unknown' ? 'lost' : 'reached';
+};
+
 const REGISTER: KindPolicy = { merge: 'register', layout: GENERIC_LAYOUT, tombstones: true };
 
 /** Layouts are compiled when a kind is first merged. */
@@ -65,6 +76,7 @@ export function createKindPolicies(registry: Pick<KindRegistry, 'all'>): KindPol
   const known = new Map<string, KindPolicy>();
   return {
     partitionOf,
+    contactWith,
     policyOf(group, resource) {
       const name = `${group}/${resource}`;
       let policy = known.get(name);

@@ -59,4 +59,9 @@ export interface KindPolicies {
   policyOf(group: string, resource: string): KindPolicy;
   /** `get`: the state in which the object stands. All are `replicate` without it. */
   partitionOf?(key: ObjectKey, object: KubeObject, get: (key: ObjectKey) => KubeObject | undefined): Partition;
+  /**
+   * For a node that is no peer, and so in no side's view: `reached` while the side whose state `get` reads hears from it, and `lost`
+   * once that side has given it up. Undefined for other nodes.
+   */
+  contactWith?(node: string, get: (key: ObjectKey) => KubeObject | undefined): 'reached' | 'lost' | undefined;
 }

@@ -171,7 +171,18 @@ export class SyncMerger {
   /** What another part did to an object that lives on a node of this part, and not of that one, was a guess. */
   private livesHere(ours: ObjectRecord, policy: KindPolicy, newcomer: SyncPeer): boolean {
     const home = ours.value && policy.homeOf?.(ours.value);
-    return home !== undefined && newcomer.ourHomes.has(home) && !newcomer.theirHomes.has(home);
+    if (home === undefined || newcomer.theirHomes.has(home)) return false;
+    return newcomer.ourHomes.has(home) || this.isReachedOnlyHere(home, newcomer);
+  }
+
+  /** A worker that the other side gave up belongs to this side if it is heard here, unless this side's state is the older one. */
+  private isReachedOnlyHere(node: string, newcomer: SyncPeer): boolean {
+    const { policies, state } = this.context;
+    return (
+      policies.contactWith?.(node, (key) => newcomer.offered.get(keyString(key))?.value) === 'lost' &&
+      policies.contactWith(node, (key) => state.table.record(keyString(key))?.value) === 'reached' &&
+      this.linesOf(newcomer) >= 0
+    );
   }
 }
 
