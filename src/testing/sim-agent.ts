@@ -7,18 +7,11 @@ import { fencedClients } from '../agent/api.js';
 import { loadConfig } from '../agent/config.js';
 import { foundingRanges } from '../agent/pod-range.js';
 import { createControlPlane, type ControlPlaneSettings } from '../agent/control-plane.js';
-import { createKubelet } from '../agent/kubelet.js';
 import { createStore, type StoreSettings } from '../agent/store.js';
-import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { KindRegistry } from '../api/schema/registry.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
-import type { Clock } from '../base/clock.js';
-import type { Service } from '../base/lifecycle.js';
 import { noMetrics } from '../base/metrics.js';
 import type { Client } from '../client/client.js';
 import { PeerAllowlistEnforcer } from '../cluster/peer-allowlist.js';
-import { createEventRecorder } from '../client/event-recorder.js';
-import { Informer } from '../client/informer.js';
 import { createApiPipeline } from '../control/apiserver/pipeline.js';
 import { registerMetricsKinds } from '../control/apiserver/resourcemetrics/kinds.js';
 import { MetricsApis } from '../control/apiserver/resourcemetrics/metrics-apis.js';
@@ -27,25 +20,30 @@ import { UsageSampler, type KubeletReader } from '../control/apiserver/resourcem
 import type { StatsSummary } from '../control/apiserver/resourcemetrics/usage.js';
 import type { MeshView } from '../agent/mesh.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import { ClaimVolumes } from '../node/volumes/claims/claim-volumes.js';
-import { localProvisioner } from '../node/volumes/local/provisioner.js';
-import { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import { DAY_MS, type Trash } from '../node/volumes/trash/trash.js';
 import { Membership } from '../p2p/membership.js';
 import type { PeerId } from '../p2p/transport.js';
 import { SimCluster, type ProcessParts, type SimClusterOptions, type SimPeer, type SimProcess } from './sim-cluster.js';
+import { createSimRotation, FIRST_CA, KeyFiles, SimKeys } from './sim-keys.js';
 import { SimMachine } from './sim-machine.js';
-import { onClock, runtimeOn, SimFiles } from './sim-runtime.js';
+import { createSimNode, KUBELET_PORT, type Extension } from './sim-node.js';
+import { SimWorker } from './sim-worker.js';
+import { createWorkerApi, type WorkerApi } from './sim-worker-api.js';
+import type { Route } from './sim-worker-connection.js';
+
+export type { Extension };
 
 const SETTINGS = loadConfig({ name: 'simulated' }, {}, undefined);
-const IDENTITY = { ...foundingRanges(SETTINGS, []), caCertPem: 'a certificate' };
+const IDENTITY = { ...foundingRanges(SETTINGS, []), caCertPem: FIRST_CA };
 const CLUSTER_SECRET = new Uint8Array(32).fill(7);
-const KUBELET_PORT = 10_250;
+const TRASH_MS = SETTINGS.volumeTrashDays * DAY_MS;
 
 export interface SimAgent extends SimProcess {
   /** The API of this peer, as components of its process have it. */
   readonly client: Client;
   readonly trash: Trash;
+  readonly workerApi: WorkerApi;
+  readonly rotation: ReturnType<typeof createSimRotation> | undefined;
 }
 
 export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 'replica'> {
@@ -55,18 +53,15 @@ export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 
   readonly hasPods: (namespace: string) => boolean;
 }
 
-export interface Extension {
-  /** Started before the kubelet. */
-  readonly services: readonly Service[];
-  /** What the kubelet uses. */
-  readonly runtime: Runtime;
-}
-
 export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' | 'settings' | 'documentLimits'> {
   /** Differences from an agent's default configuration. */
   readonly settings?: Partial<StoreSettings & ControlPlaneSettings>;
   /** What the pods of a machine use of its processors, each, in thousandths; nothing unless told. */
   readonly cpuOfPods?: (machine: string) => number;
+  /** How many worker machines there are. They take part once they have joined. */
+  readonly workers?: number;
+  /** The peers take part in key rotations. */
+  readonly rotation?: boolean;
   /** Adds parts to each agent. */
   readonly extend?: (parts: ExtensionParts) => Extension;
   /** Asked at each start: another process to run on the peer's disk in place of the agent. */
@@ -75,22 +70,18 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
 
 type Surroundings = Pick<MeshView, 'tcpProbe' | 'podAnswers'> & { readonly kubelets: KubeletReader };
 
-/** A clock whose monotonic time includes what {@link WholeCluster.skip} skipped. */
-const withSkippedTime = (clock: Clock, machine: SimMachine): Clock =>
-  Object.assign(Object.create(clock) as Clock, { monotonicMs: () => clock.monotonicMs() + machine.skippedMs });
-
 function createAgent(
   parts: ProcessParts,
   machine: SimMachine,
   { kubelets, ...surroundings }: Surroundings,
-  settings: WholeClusterOptions['settings'],
-  extend: WholeClusterOptions['extend'],
+  keys: SimKeys,
+  { settings, extend, rotation: rotates }: WholeClusterOptions,
 ): SimAgent {
   const { id, clock, random, log, transport, disk, mayFound } = parts;
   const base = { clock, random, log, metrics: noMetrics };
   const registry = KindRegistry.load();
   const membership = new Membership(base, transport);
-  const { address, facts } = machine;
+  const { address } = machine;
   membership.setAttributes({
     address,
     apiPort: 6443,
@@ -112,120 +103,54 @@ function createAgent(
   const resourceMetrics = new ResourceMetrics({ reads: pipeline.reads, clock, sampler });
   const metricsApis = new MetricsApis({ ...pipeline, registry, resourceMetrics });
   const api = { ...pipeline, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, random) };
-  const signRequest = () => Promise.reject(new Error('nothing is signed in a simulation'));
-  const { caCertPem } = IDENTITY;
-  const keyring = {
-    ca: { certPem: caCertPem, signRequest },
-    trustedPem: caCertPem,
-    onKeysChange: () => () => undefined,
-  };
   const control = createControlPlane(
     base,
     { ...SETTINGS, ...settings },
-    { identity: IDENTITY, keyring },
+    { identity: IDENTITY, keyring: keys },
     mesh,
     store,
     api,
     registry,
     (error) => log.error('the agent would end', { error: String(error) }),
   );
-  const node = { ...base, client: api.client };
-  const nodes = new Informer<Node>(node, NODES);
-  const pool = onClock(machine.volumes, clock);
-  const claims = new Informer<PersistentVolumeClaim>(node, PERSISTENTVOLUMECLAIMS);
-  const volumes = new Informer<PersistentVolume>(node, PERSISTENTVOLUMES);
-  const keeper = new TrashKeeper(
-    {
-      ...node,
-      clock: withSkippedTime(clock, machine),
-      events: createEventRecorder(node, { component: 'kubelet', host: id }),
-      disk: onClock(machine.trash, clock),
-      volumes,
-    },
-    id,
-    SETTINGS.volumeTrashDays * DAY_MS,
-  );
-  const { trash } = keeper;
-  const provisioner = localProvisioner(
-    {
-      ...node,
-      pool,
-      claims,
-      volumes,
-      forget: async (volume, disposal) => void (await trash.put(volume, disposal)),
-      needCopies: () => Promise.reject(new Error('nothing is copied in a simulation')),
-      fill: () => Promise.reject(new Error('nothing is copied in a simulation')),
-    },
-    id,
-  );
-  const runtime = runtimeOn(machine.runtime, clock);
-  const hasPods = (namespace: string): boolean =>
-    kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
-  const extension = extend?.({
-    ...parts,
-    client: api.client,
-    clientFor: api.clientFor,
-    replica,
-    machine,
-    runtime,
-    hasPods,
+  const { client, clientFor } = api;
+  const node = createSimNode({ ...base, client }, machine, {
+    nodeName: id,
+    trashMs: TRASH_MS,
+    isCurrent: () => replica.view !== undefined,
+    extend: (runtime, hasPods) => extend?.({ ...parts, client, clientFor, replica, machine, runtime, hasPods }),
   });
-  const { kubelet, registration } = createKubelet(
-    {
-      ...node,
-      nodes,
-      runtime: extension?.runtime ?? runtime,
-      machine: facts,
-      files: (sources) => new SimFiles(machine.files, sources),
-      claims: new ClaimVolumes({
-        ...node,
-        pool,
-        command: { run: () => Promise.reject(new Error('there are no programs in a simulation')) },
-        hostPath: ({ path }) => Promise.resolve(path),
-        acquire: () => Promise.reject(new Error('nothing is copied in a simulation')),
-        endedAtMs: () => Promise.resolve(0),
-      }),
-    },
-    {
-      nodeName: id,
-      address,
-      kubeletPort: KUBELET_PORT,
-      root: '/',
-      tmpfs: false,
-      clusterDns: { servers: [], domain: 'cluster.local' },
-      hostDns: { servers: [], searches: [], options: [] },
-      isCurrent: () => replica.view !== undefined,
-    },
-  );
-  const added = extension?.services ?? [];
+  const facts = { clusterId: 'simulated', clusterCidr: IDENTITY.clusterCidr, serviceCidr: IDENTITY.serviceCidr };
+  const workerApi = createWorkerApi(base, { id, replica, pipeline, keys, facts });
+  const rotation = rotates ? createSimRotation(base, { ...parts, membership, replica, client, keys }) : undefined;
   const services = [
     new PeerAllowlistEnforcer(base, parts.gate, mesh, replica, parts.onRemoved),
     pipeline.followers,
     ...control,
-    ...added,
-    nodes,
-    provisioner,
-    keeper,
-    claims,
-    volumes,
-    kubelet,
-    registration,
+    ...node.services,
+    ...(rotation?.services ?? []),
+    workerApi.service,
   ];
-  return { membership, replica, services, client: api.client, trash };
+  return { membership, replica, services, client, trash: node.trash, workerApi, rotation };
 }
 
 export class WholeCluster {
   readonly sim: SimCluster;
   readonly machines = new Map<string, SimMachine>();
+  readonly workers: SimWorker[] = [];
+  private readonly keyFiles = new Map<string, KeyFiles>();
   private readonly agents = new Map<string, SimAgent>();
   /** Nanoseconds that each pod of a machine has used, which only grow. */
   private readonly processorTime = new Map<string, { readonly atMs: number; readonly used: number }>();
 
-  constructor({ settings = {}, cpuOfPods = () => 0, instead, extend, ...options }: WholeClusterOptions) {
+  constructor(given: WholeClusterOptions) {
+    const { settings: _, cpuOfPods = () => 0, instead, workers = 0, ...options } = given;
     const process = (parts: ProcessParts) => {
       const machine = this.machineOf(parts.id);
       machine.powered = true;
-      const agent = createAgent(parts, machine, this.surroundingsOf(parts, cpuOfPods), settings, extend);
+      const isDiskFull = () => this.sim.peers.some(({ id, disk }) => id === parts.id && disk.isFull);
+      const keys = new SimKeys({ clock: parts.clock, isDiskFull }, this.keysOf(parts.id));
+      const agent = createAgent(parts, machine, this.surroundingsOf(parts, cpuOfPods), keys, given);
       this.agents.set(parts.id, agent);
       return agent;
     };
@@ -233,6 +158,26 @@ export class WholeCluster {
     for (const [i, { id }] of this.sim.peers.entries()) {
       this.machines.set(id, new SimMachine(this.sim.clock, i, options.seed * 977 + i));
     }
+    for (let i = 0; i < workers; i++) {
+      const [id, number] = [`w${i}` as PeerId, this.machines.size];
+      const machine = new SimMachine(this.sim.clock, number, options.seed * 977 + number);
+      this.machines.set(id, machine);
+      const world = { sim: this.sim, machine, trashMs: TRASH_MS, routeTo: (peer: string) => this.route(id, peer) };
+      this.workers.push(new SimWorker(id, world, options.seed * 389 + i));
+    }
+  }
+
+  /** The keys on a peer's disk. */
+  keysOf(id: string): KeyFiles {
+    const files = this.keyFiles.get(id) ?? new KeyFiles();
+    this.keyFiles.set(id, files);
+    return files;
+  }
+
+  /** The trash of a peer or worker, while its node runs. */
+  trashOf(id: string): Trash | undefined {
+    const peer = this.sim.up.find((one) => one.id === id);
+    return peer ? this.agentOf(peer).trash : this.workers.find((one) => one.id === id)?.life?.trash;
   }
 
   /** The client of a peer that runs. */
@@ -257,9 +202,9 @@ export class WholeCluster {
    * clocks stay as they are, so no lease or deadline expires.
    */
   skip(ms: number): void {
-    for (const peer of this.sim.peers) {
-      peer.jump(ms);
-      this.machineOf(peer.id).skippedMs += ms;
+    for (const node of [...this.sim.peers, ...this.workers]) {
+      node.jump(ms);
+      this.machineOf(node.id).skippedMs += ms;
     }
   }
 
@@ -269,6 +214,19 @@ export class WholeCluster {
     machine.powered = false;
     peer.crash({ powerLoss: true });
     await machine.reboot();
+  }
+
+  private route(worker: PeerId, to: string): Omit<Route, 'worker'> {
+    const { network, peers } = this.sim;
+    const life = peers.find(({ id }) => id === to)?.life;
+    const api = this.agents.get(to)?.workerApi;
+    return {
+      peer: life && api?.isServing() ? { clock: life.clock, gone: life.gone, api } : undefined,
+      isOpen: () =>
+        [worker, to].every((id) => this.machineOf(id).powered) &&
+        network.reaches(worker, to as PeerId) &&
+        network.reaches(to as PeerId, worker),
+    };
   }
 
   /** What a peer can see of other machines beside their agents. */

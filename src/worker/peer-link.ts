@@ -32,6 +32,8 @@ export interface PeerLinkDeps {
   readonly onSwitch?: () => void;
   /** A peer of the majority says that this worker was removed. */
   readonly onRemoved: () => void;
+  /** Replaces HTTPS, for simulations. */
+  readonly dial?: (server: string) => HttpClient;
 }
 
 /**
@@ -192,6 +194,7 @@ export class PeerLink implements Service {
       const options = { server: `https://${server}`, serverName: API_HOST_NAME, userAgent: 'skein-worker' };
       const secureContext = (this.context ??= createSecureContext(tls()));
       const lane = (name: Lane) =>
+        this.deps.dial?.(server) ??
         new HttpClient(
           { clock },
           { ...options, secureContext, maxSockets: CONNECTIONS[name], maxRequests: CONNECTIONS[name] },

@@ -1,23 +1,27 @@
 /**
  * No fault or command destroys data: seeded histories of whole agents whose pods write to volumes. `SEED=n` replays one with its
- * logs, `DATA_HISTORIES=n` sets how many run, and `FIRST=n` where they begin.
+ * logs, `DATA_HISTORIES=n` sets how many run, and `FIRST=n` where they begin. The histories with workers and key rotation have seeds
+ * of their own: `SEED=wn` replays one, and `WORKER_HISTORIES=n` sets how many run.
  */
 import assert from 'node:assert/strict';
-import { runDataHistory, type DataHistory } from './data/history.js';
+import { runDataHistory, runWorkerHistory, type DataHistory } from './data/history.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
 const count = Number(process.env['DATA_HISTORIES'] ?? 40);
+const workerCount = Number(process.env['WORKER_HISTORIES'] ?? 6);
 const first = Number(process.env['FIRST'] ?? 1);
 /** The outcomes that a run must reach, each from the number of histories at which it cannot be missing by chance. */
 const COVERAGE = { kept: 20, erased: 20, takeovers: 200, retained: 200 };
+const WORKER_COVERAGE = { 'kept-on-workers': 6, 'erased-on-workers': 40, 'rotations-done': 6, 'rotation-waits': 40 };
 
 describe('data histories', function () {
-  this.timeout(Math.max(600_000, count * 30_000));
+  this.timeout(Math.max(600_000, Math.max(count, workerCount) * 30_000));
 
   if (only !== undefined) {
     it(`seed ${only}`, async () => {
-      const result = await runDataHistory(Number(only), (ms, peer, level, message, fields) =>
+      const run = only.startsWith('w') ? runWorkerHistory : runDataHistory;
+      const result = await run(Number(only.replace('w', '')), (ms, peer, level, message, fields) =>
         say(`${ms.toFixed(1).padStart(9)} ${peer} ${level} ${message} ${fields ? JSON.stringify(fields) : ''}`),
       );
       assert.deepEqual(result.problems, []);
@@ -25,26 +29,37 @@ describe('data histories', function () {
     return;
   }
 
-  it(`keep claims, Jobs and locks intact in ${count} histories`, async () => {
-    const failures: string[] = [];
-    const totals = new Map<string, number>();
-    const add = (name: string, n: number) => totals.set(name, (totals.get(name) ?? 0) + n);
-    let firstHistory: DataHistory | undefined;
-    for (let seed = first; seed < first + count; seed++) {
-      try {
-        const history = await runDataHistory(seed);
-        firstHistory ??= history;
-        for (const step of history.steps) add(step.split(' ', 1)[0] ?? '', 1);
-        for (const [outcome, n] of Object.entries(history.outcomes)) add(outcome, n);
-        if (history.problems.length > 0) failures.push(`SEED=${seed}: ${history.problems.slice(0, 3).join('; ')}`);
-      } catch (error) {
-        failures.push(`SEED=${seed}: ${error instanceof Error ? error.stack : String(error)}`);
-      }
-    }
-    say(`      ${[...totals].map(([name, n]) => `${n} ${name}`).join(', ')}`);
-    assert.deepEqual(failures, []);
-    assert.deepEqual(await runDataHistory(first), firstHistory, 'a replay from the same seed');
-    for (const [outcome, least] of Object.entries(COVERAGE))
-      assert.ok(count < least || totals.get(outcome), `no history ended with: ${outcome}`);
-  });
+  it(`keep claims, Jobs and locks intact in ${count} histories`, () => check(runDataHistory, '', count, COVERAGE));
+
+  it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
+    check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
 });
+
+async function check(
+  run: (seed: number) => Promise<DataHistory>,
+  prefix: string,
+  histories: number,
+  coverage: Readonly<Record<string, number>>,
+): Promise<void> {
+  const failures: string[] = [];
+  const totals = new Map<string, number>();
+  const add = (name: string, n: number) => totals.set(name, (totals.get(name) ?? 0) + n);
+  let firstHistory: DataHistory | undefined;
+  for (let seed = first; seed < first + histories; seed++) {
+    try {
+      const history = await run(seed);
+      firstHistory ??= history;
+      for (const step of history.steps) add(step.split(' ', 1)[0] ?? '', 1);
+      for (const [outcome, n] of Object.entries(history.outcomes)) add(outcome, n);
+      if (history.problems.length > 0)
+        failures.push(`SEED=${prefix}${seed}: ${history.problems.slice(0, 3).join('; ')}`);
+    } catch (error) {
+      failures.push(`SEED=${prefix}${seed}: ${error instanceof Error ? error.stack : String(error)}`);
+    }
+  }
+  say(`      ${[...totals].map(([name, n]) => `${n} ${name}`).join(', ')}`);
+  assert.deepEqual(failures, []);
+  assert.deepEqual(await run(first), firstHistory, 'a replay from the same seed');
+  for (const [outcome, least] of Object.entries(coverage))
+    assert.ok(histories < least || totals.get(outcome), `no history ended with: ${outcome}`);
+}

@@ -47,7 +47,10 @@ export interface CoordinatorDeps {
   readonly replica: Replica;
   readonly client: Pick<Client, 'patch'>;
   readonly membership: Pick<MembershipView, 'self' | 'members'>;
-  readonly keyring: Keyring;
+  readonly keyring: {
+    readonly ca: Pick<Keyring['ca'], 'hash'>;
+    readonly newest: Pick<Keyring['newest'], 'caCertPem'>;
+  };
   readonly isOutgoing: (token: string) => boolean;
 }
 

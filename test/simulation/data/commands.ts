@@ -15,6 +15,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/t
 import { uuid } from '../../../src/base/random.js';
 import type { DeleteOptions } from '../../../src/client/client.js';
 import { nameFor } from '../../../src/node/volumes/local/provisioner.js';
+import type { Trash } from '../../../src/node/volumes/trash/trash.js';
 import type { SimPeer } from '../../../src/testing/sim-cluster.js';
 import { passDays } from './faults.js';
 import { findAt, listAt, TRACKED } from './ledger.js';
@@ -174,37 +175,43 @@ const labelClaims: Command = async (world, peer, { namespace }) => {
     );
 };
 
+interface TrashEntry {
+  readonly id: string;
+  readonly node: string;
+  readonly trash: Trash;
+}
+
 /** Deletes a project, and acts on an entry of the trash as soon as there is one. */
 const withTrashEntry =
-  (action: (world: World, peer: SimPeer, id: string) => Promise<void>): Command =>
+  (action: (world: World, peer: SimPeer, entry: TrashEntry) => Promise<void>): Command =>
   async (world, peer, project) => {
     const { cluster, ledger } = world;
     const entries = () =>
-      ledger.members.flatMap((one) =>
-        one.isUp ? [...cluster.machineOf(one.id).trash.contents.keys()].map((id) => ({ one, id })) : [],
-      );
+      [...ledger.members, ...cluster.workers].flatMap(({ id: node }) => {
+        const trash = cluster.trashOf(node);
+        return trash ? [...cluster.machineOf(node).trash.contents.keys()].map((id) => ({ id, node, trash })) : [];
+      });
     if (entries().length === 0) await deleteNamespace(world, peer, project);
     await world.waitFor(() => entries().length > 0, 8_000);
     await world.inspect();
     const entry = world.pick(entries());
-    if (entry) await action(world, entry.one, entry.id);
+    if (entry) await action(world, ledger.members.find(({ id }) => id === entry.node) ?? peer, entry);
   };
 
 /** `skein volume trash purge`. */
-const purge = withTrashEntry((world, peer, id) => {
-  world.note(`trash-purge ${id} at ${peer.id}`);
-  world.invariants.notePurge(world.cluster.machineOf(peer.id).trash.contents.get(id) ?? []);
-  return world.ask(peer, () => world.cluster.agentOf(peer).trash.purge(id));
+const purge = withTrashEntry((world, peer, { id, node, trash }) => {
+  world.note(`trash-purge ${id} at ${node}`);
+  world.invariants.notePurge(world.cluster.machineOf(node).trash.contents.get(id) ?? []);
+  return world.ask(peer, () => trash.purge(id));
 });
 
 /** `skein volume trash restore`: the command creates a claim that waits for the entry, and the node moves the data. */
-const restore = withTrashEntry((world, peer, id) => {
-  world.note(`trash-restore ${id} at ${peer.id}`);
-  const { trash } = world.cluster.agentOf(peer);
+const restore = withTrashEntry((world, peer, { id, node, trash }) => {
+  world.note(`trash-restore ${id} at ${node}`);
   const metadata = {
     namespace: 'default',
     name: `restored-${world.steps.length}`,
-    annotations: { [ANNOTATION.selectedNode]: peer.id },
+    annotations: { [ANNOTATION.selectedNode]: node },
   };
   const wanted = { metadata, spec: { ...CLAIM_SPEC, dataSourceRef: trashSource(id) } } as PersistentVolumeClaim;
   return world.ask(peer, async (client) => {

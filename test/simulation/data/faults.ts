@@ -70,6 +70,7 @@ const startAll: Fault = async (world) => {
     peer.disk.free();
     await peer.start();
   }
+  world.startWorkers();
 };
 
 export async function repair(world: World): Promise<void> {
@@ -77,10 +78,9 @@ export async function repair(world: World): Promise<void> {
   world.note('repair');
   await world.inspect();
   cluster.sim.network.heal();
-  for (const peer of cluster.sim.peers) {
-    peer.disk.free();
-    cluster.machineOf(peer.id).volumes.isFull = false;
-  }
+  for (const peer of cluster.sim.peers) peer.disk.free();
+  for (const { volumes } of cluster.machines.values()) volumes.isFull = false;
+  world.startWorkers();
   for (const peer of cluster.sim.peers) if (!peer.isUp && !peer.removed) await peer.start();
   ledger.update();
 }

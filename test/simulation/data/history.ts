@@ -3,6 +3,9 @@
  * trash time. Each history uses a random subset of the applications, faults and commands, because a short history finds what it
  * does often (Groce et al., "Swarm testing", 2012).
  */
+import { NODES } from '../../../src/api/resource.js';
+import type { Node } from '../../../src/api/types/core-v1.js';
+import { isReadyWorker } from '../../../src/api/workers/nodes.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { WholeClusterOptions } from '../../../src/testing/sim-agent.js';
 import type { SimPeer } from '../../../src/testing/sim-cluster.js';
@@ -16,9 +19,12 @@ import {
   type Project,
 } from './commands.js';
 import { OTHER_FAULTS, OUTAGES, passDays, repair } from './faults.js';
+import { findAt } from './ledger.js';
 import { LOCK_STYLES, LockCandidates } from './locks.js';
 import { APPS } from './manifests.js';
-import { World } from './world.js';
+import { Rotations } from './rotation.js';
+import { deleteWorker, joinWorkers, strangersAt, taintPeers, WORKER_FAULTS } from './workers.js';
+import { World, type Extras } from './world.js';
 
 const PEERS = [2, 3, 3, 3, 3, 3, 4, 5];
 /** How long after the last repair the peers must agree and the claims must be bound. */
@@ -43,14 +49,24 @@ function swarm<T>({ random }: World, all: Weighted<T>): () => T {
   return () => lots[random.int(lots.length)] as T;
 }
 
-export async function runDataHistory(seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> {
-  const world = await World.boot(seed, PEERS[seededRandom(seed).int(PEERS.length)] ?? 3, onLog);
+/** A history with one or two workers. Those with an even seed also rotate the cluster's keys. */
+export const runWorkerHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
+  runDataHistory(seed, onLog, { workers: seed % 3 === 0 ? 2 : 1, rotation: seed % 2 === 0 });
+
+export async function runDataHistory(
+  seed: number,
+  onLog?: WholeClusterOptions['onLog'],
+  extras: Extras = {},
+): Promise<DataHistory> {
+  const world = await World.boot(seed, PEERS[seededRandom(seed).int(PEERS.length)] ?? 3, onLog, extras);
+  const rotations = extras.rotation ? new Rotations(world) : undefined;
+  const isWorker = (machine: string) => world.cluster.workers.some(({ id }) => id === machine);
   const { cluster, invariants } = world;
   const style = world.random.int(3) === 0 ? world.pick(LOCK_STYLES) : undefined;
   const lock = style && new LockCandidates(cluster, style, (text) => world.problem(text));
   try {
     await cluster.sim.until(
-      disturb(world).then(() => settle(world)),
+      disturb(world, rotations).then(() => settle(world, rotations)),
       1_200_000,
       'the history',
     );
@@ -66,14 +82,42 @@ export async function runDataHistory(seed: number, onLog?: WholeClusterOptions['
       erased: invariants.count('erased'),
       retained: invariants.retained.size,
       takeovers: lock?.takeovers ?? 0,
+      'kept-on-workers': invariants.count('volume', isWorker),
+      'erased-on-workers': invariants.count('erased', isWorker),
+      'rotations-done': rotations?.finished.size ?? 0,
+      'rotation-waits': rotations?.waits ?? 0,
     },
     events: cluster.sim.clock.eventCount,
   };
 }
 
-async function disturb(world: World): Promise<void> {
+/** The workers that are not members, or whose Node is not ready. */
+const missingWorkers = (world: World, peer: SimPeer) =>
+  world.cluster.workers.filter(
+    (worker) =>
+      strangersAt(world, peer).includes(worker) ||
+      !worker.server ||
+      !isReadyWorker(findAt<Node>(peer, NODES, '', worker.id)),
+  );
+
+export async function addWorkers(world: World): Promise<void> {
+  const peer = world.ledger.members[0] as SimPeer;
+  await joinWorkers(world, peer);
+  await taintPeers(world, peer);
+  if (!(await world.waitFor(() => missingWorkers(world, peer).length === 0, SETTLE_MS)))
+    throw new Error('the workers did not become ready');
+}
+
+async function disturb(world: World, rotations: Rotations | undefined): Promise<void> {
   const { random, ledger } = world;
-  const [nextFault, nextCommand] = [swarm(world, [...OUTAGES, ...OTHER_FAULTS]), swarm(world, COMMANDS)];
+  const hasWorkers = world.cluster.workers.length > 0;
+  const outages = hasWorkers ? [...OUTAGES, ...WORKER_FAULTS] : OUTAGES;
+  const commands: Weighted<Command> = [
+    ...COMMANDS,
+    ...(hasWorkers ? [[3, deleteWorker] as const] : []),
+    ...(rotations ? [[4, rotations.rotate] as const] : []),
+  ];
+  const [nextFault, nextCommand] = [swarm(world, [...outages, ...OTHER_FAULTS]), swarm(world, commands)];
   const projectIn = (namespace: string): Project => {
     const apps = APPS.filter((app) => random.int(3) < (app === 'plain' ? 2 : 1));
     return { namespace, apps: apps.length > 0 ? apps : ['plain'] };
@@ -98,14 +142,20 @@ async function disturb(world: World): Promise<void> {
     await swarm(world, OUTAGES)()(world, world.pick(ledger.members) as SimPeer);
     ledger.update();
   };
+  if (hasWorkers) await addWorkers(world);
   await type(apply, running);
   if (random.int(4) === 0) await type(createClaim, planned);
   // A peer that leaves is assumed to lack the last five seconds of writes, so shorter and longer waits differ.
   await world.sleep(random.int(4) === 0 ? random.int(3_000) : 8_000);
   for (const peer of ledger.members) world.oldDisks.set(peer, peer.disk.contents);
+  if (rotations) {
+    // An undisturbed rotation takes about three seconds, so the first fault strikes in any of its phases.
+    await type(rotations.rotate, running);
+    await world.sleep(random.int(3_000));
+  }
   const rounds = world.pick([1, 1, 2, 2, 3]) ?? 1;
   for (let round = 1; round <= rounds; round++) {
-    const fault = round === 1 ? swarm(world, OUTAGES)() : nextFault();
+    const fault = round === 1 ? swarm(world, outages)() : nextFault();
     await fault(world, world.pick(ledger.members) as SimPeer);
     ledger.update();
     await world.sleep(random.int(4) === 0 ? random.int(1_000) : 3_000);
@@ -122,14 +172,25 @@ async function disturb(world: World): Promise<void> {
 }
 
 /** Repairs everything, lets the trash time pass, and checks the final state. */
-export async function settle(world: World): Promise<void> {
+export async function settle(world: World, rotations?: Rotations): Promise<void> {
   const { cluster, ledger, invariants } = world;
+  const peer = ledger.members[0] as SimPeer;
   const unsettled = () =>
     cluster.sim.isSettled(ledger.members)
-      ? invariants.unsettled(ledger.members[0] as SimPeer)
+      ? [
+          ...invariants.unsettled(peer),
+          ...(rotations?.unsettled() ?? []),
+          ...missingWorkers(world, peer).map(({ id }) => `worker: ${id} does not return`),
+        ]
       : ['the peers do not converge'];
   await repair(world);
   await world.waitFor(() => cluster.sim.isSettled(ledger.members), SETTLE_MS);
+  // A wrong clock can put the end of the grace period days away.
+  if (rotations && !(await world.waitFor(() => rotations.unsettled().length === 0, 20_000))) {
+    await passDays(world, 6);
+    await world.waitFor(() => rotations.unsettled().length === 0, SETTLE_MS);
+  }
+  if (cluster.workers.length > 0) await joinWorkers(world, peer);
   await world.sleep(AFTERMATH_MS);
   await passDays(world, 8);
   // The trash is looked at every five seconds.

@@ -9,6 +9,7 @@
  * | `claim` | a claim that nobody deleted stays bound to its data; the loser of a conflict is retained, listed and out of use |
  * | `job` | a Job is not Failed, on any peer, if its pods ran undisturbed |
  * | `lock` | at most one candidate leads at a time; checked in `locks.ts` |
+ * | `rotation` | a key rotation locks nobody out, and finishes or says what it waits for; checked in `rotation.ts` |
  */
 import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
@@ -40,6 +41,8 @@ interface Data {
 export class Invariants {
   private readonly data = new Map<readonly string[], Data>();
   private readonly ran = new Set<string>();
+  /** By `machine/volume`: the peers that have shown its PersistentVolume. */
+  private readonly knownTo = new Map<string, Set<SimPeer>>();
   /** Volumes that lost a conflict. */
   readonly retained = new Set<string>();
 
@@ -49,8 +52,8 @@ export class Invariants {
     private readonly onProblem: (text: string) => void,
   ) {}
 
-  count(place: Data['place']): number {
-    return [...this.data.values()].filter((data) => data.place === place).length;
+  count(place: Data['place'], isOn: (machine: string) => boolean = () => true): number {
+    return [...this.data.values()].filter((data) => data.place === place && isOn(data.machine)).length;
   }
 
   /** An administrator asked to erase this entry of the trash. */
@@ -65,6 +68,20 @@ export class Invariants {
       for (const { uid } of await machine.running()) this.ran.add(uid);
     for (const id of this.cluster.machines.keys()) this.checkDisk(id);
     for (const peer of this.cluster.sim.up) for (const job of listAt<Job>(peer, JOBS)) this.checkJob(job);
+    for (const peer of this.cluster.sim.up)
+      for (const volume of listAt<PersistentVolume>(peer, PERSISTENTVOLUMES))
+        for (const key of nodesOfVolume(volume).map((machine) => `${machine}/${volume.metadata.name}`))
+          this.knownTo.set(key, (this.knownTo.get(key) ?? new Set<SimPeer>()).add(peer));
+  }
+
+  /**
+   * A worker provisioned it through a minority, all of which was then removed by force, and the objects with it. The data must
+   * still stay on the worker's disk, which `reclaimed` and `erased` check.
+   */
+  private isOrphanedByForce({ machine, volume }: Data): boolean {
+    const peers = [...(this.knownTo.get(`${machine}/${volume}`) ?? [])];
+    const isOnWorker = this.cluster.workers.some(({ id }) => id === machine);
+    return isOnWorker && peers.length > 0 && peers.every((peer) => this.ledger.removed.has(peer));
   }
 
   private checkDisk(id: string): void {
@@ -116,13 +133,14 @@ export class Invariants {
   /** What must hold once all faults are repaired and the controllers have caught up. */
   unsettled(peer: SimPeer): string[] {
     const claims = listAt<PersistentVolumeClaim>(peer, PERSISTENTVOLUMECLAIMS);
-    const members = new Set<string>(this.ledger.members.map(({ id }) => id));
+    const members = new Set<string>([...this.ledger.members, ...this.cluster.workers].map(({ id }) => id));
     const kept = [...this.data.values()].filter(
       (data) => data.place === 'volume' && members.has(data.machine) && !this.isDeleted(data),
     );
     return kept.flatMap((data) => {
       const { uid = '', key = 'no claim' } = this.claimOf(data) ?? {};
       const problem = (text: string) => [`claim: nobody deleted ${key} (${uid}), but ${text}`];
+      if (this.isOrphanedByForce(data)) return data.isWritten ? problem('a pod writes to its orphaned volume') : [];
       const lost = (how: string, evidence: string) => {
         if (data.isWritten) return problem(`${how} and a pod still writes to it`);
         const dropped = conflictsIn(peer.replica).map(

@@ -19,6 +19,8 @@ import type { SimPeer } from '../../../src/testing/sim-cluster.js';
 
 /** A majority may still act on a machine's absence this long after it ended. */
 const AFTERMATH_MS = 10_000;
+/** A worker renews its Lease every 10 s and is lost 50 s after the last renewal, so a shorter absence evicts nothing. */
+const WORKER_GRACE_MS = 35_000;
 
 /** Claims, and whatever can own one. */
 export const TRACKED = [PERSISTENTVOLUMECLAIMS, PODS, JOBS, REPLICASETS, DEPLOYMENTS, STATEFULSETS];
@@ -62,6 +64,8 @@ export class Ledger {
   private readonly deletions = new Map<string, Set<Deletion>>();
   private readonly evictable = new Set<string>();
   private readonly absentUntilMs = new Map<string, number>();
+  /** When each worker last followed a peer of a majority that could write. */
+  private readonly attachedMs = new Map<string, number>();
 
   constructor(private readonly cluster: WholeCluster) {}
 
@@ -82,6 +86,11 @@ export class Ledger {
   noteAbsence(machine: string, forMs: number): void {
     const untilMs = this.cluster.sim.clock.monotonicMs() + forMs + AFTERMATH_MS;
     this.absentUntilMs.set(machine, Math.max(untilMs, this.absentUntilMs.get(machine) ?? 0));
+  }
+
+  /** Whether a user deleted the machine's Node, or tried to. */
+  isRemoved(machine: string): boolean {
+    return this.absentUntilMs.get(machine) === Infinity;
   }
 
   /** The deletions of an object or a volume, of the namespace in which it was created, and of its owners. */
@@ -121,6 +130,13 @@ export class Ledger {
     for (const peer of this.cluster.sim.peers)
       if (!peer.isUp || peer.disk.isFull || (majority && !majority.includes(peer))) this.noteAbsence(peer.id, 0);
     const nowMs = this.cluster.sim.clock.monotonicMs();
+    for (const { id, isUp, server } of this.cluster.workers) {
+      const peer = majority?.find((one) => one.id === server);
+      const isAttached = peer && !peer.disk.isFull && this.cluster.sim.network.reaches(id, peer.id);
+      if (isAttached) this.attachedMs.set(id, nowMs);
+      const isOverdue = majority !== undefined && nowMs - (this.attachedMs.get(id) ?? 0) > WORKER_GRACE_MS;
+      if (isOverdue || (!isUp && this.attachedMs.has(id))) this.noteAbsence(id, 0);
+    }
     for (const peer of this.cluster.sim.up) {
       for (const resource of TRACKED) for (const object of listAt(peer, resource)) this.see(peer, resource, object);
       for (const { metadata, spec } of listAt<Pod>(peer, PODS))

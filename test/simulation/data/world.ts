@@ -17,6 +17,8 @@ const SETTINGS = { ingress: false, loadBalancer: false };
 
 export type DiskImage = ReadonlyMap<string, Uint8Array>;
 
+export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation'>;
+
 /** By the number of peers. Founding a cluster costs more than a whole history, so histories boot from these disks. */
 const founded = new Map<number, Promise<DiskImage[]>>();
 
@@ -47,10 +49,17 @@ export class World {
   }
 
   /** Resolves when all peers are connected and the controllers run. */
-  static async boot(seed: number, peers: number, onLog?: WholeClusterOptions['onLog']): Promise<World> {
+  static async boot(
+    seed: number,
+    peers: number,
+    onLog?: WholeClusterOptions['onLog'],
+    extras: Extras = {},
+  ): Promise<World> {
     if (!founded.has(peers)) founded.set(peers, found(peers));
     const disks = (await founded.get(peers)) ?? [];
-    const world = new World(new WholeCluster({ seed, peers, settings: SETTINGS, ...(onLog ? { onLog } : {}) }));
+    const world = new World(
+      new WholeCluster({ seed, peers, settings: SETTINGS, ...extras, ...(onLog ? { onLog } : {}) }),
+    );
     const { sim } = world.cluster;
     for (const [i, disk] of disks.entries()) sim.peers[i]?.disk.restore(disk);
     await sim.until(Promise.all(sim.peers.map((peer) => peer.start())));
@@ -64,6 +73,12 @@ export class World {
     this.ledger.update();
     for (const machine of this.cluster.machines.values()) await machine.letPodsWrite();
     await this.invariants.check();
+  }
+
+  /** Does not wait for them: a worker may need a peer to finish its start. */
+  startWorkers(): void {
+    for (const worker of this.cluster.workers)
+      if (!worker.isUp) worker.start().catch((error: unknown) => this.problem(`start: ${String(error)}`));
   }
 
   sleep(ms: number): Promise<void> {
@@ -105,6 +120,6 @@ export class World {
   }
 
   end(): void {
-    for (const peer of this.cluster.sim.peers) peer.crash();
+    for (const node of [...this.cluster.sim.peers, ...this.cluster.workers]) node.crash();
   }
 }

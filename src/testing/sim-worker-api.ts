@@ -1,0 +1,94 @@
+/** What a simulated peer does for workers: the real join, feed, authorizer and admission, without HTTPS and certificates. */
+import { createTokenStore } from '../admin/tokens.js';
+import { FeedHub } from '../admin/workers/feed-hub.js';
+import { workerHandlers } from '../admin/workers/handlers.js';
+import { joinWorker } from '../admin/workers/join.js';
+import type { ComponentBase } from '../agent/base.js';
+import type { FeedInfo } from '../api/workers/protocol.js';
+import type { Service } from '../base/lifecycle.js';
+import { majorityState } from '../cluster/majority-state.js';
+import { isRunning, readRotation } from '../cluster/rotation/record.js';
+import { InProcessClient } from '../control/apiserver/client.js';
+import type { ApiPipeline } from '../control/apiserver/pipeline.js';
+import type { UserInfo } from '../security/authn/user.js';
+import type { ClusterFacts } from '../security/ca/join-protocol.js';
+import { createToken, parseToken } from '../security/ca/token.js';
+import type { Replica } from '../store/replication/replica.js';
+import type { SimKeys } from './sim-keys.js';
+
+const TOKEN_MS = 3_600_000;
+
+export interface WorkerApiDeps {
+  readonly id: string;
+  readonly replica: Replica;
+  readonly pipeline: ApiPipeline;
+  readonly keys: SimKeys;
+  readonly facts: ClusterFacts;
+}
+
+export function createWorkerApi(base: ComponentBase, { id, replica, pipeline, keys, facts }: WorkerApiDeps) {
+  const { client, reads } = pipeline;
+  const peers = () => replica.registry?.peers.map(({ name }) => name) ?? [];
+  const info = (): FeedInfo => ({
+    peer: id,
+    ca: keys.trustedPem,
+    issuer: keys.ca.certPem,
+    servers: peers(),
+    peers: [],
+  });
+  let hub: Promise<FeedHub> | undefined;
+  let isServing = false;
+  const startHub = async () => {
+    const started = new FeedHub({ ...base, store: replica, scopes: pipeline.workerScopes, info });
+    await started.start();
+    return started;
+  };
+  const deps = {
+    ...base,
+    client,
+    facts,
+    info,
+    hub: () => (hub ??= startHub()),
+    store: replica,
+    tokens: createTokenStore(client),
+    clientOf: (user: UserInfo) =>
+      new InProcessClient({ store: pipeline.server.store, reads, random: base.random }, { user }),
+    refusal: () =>
+      keys.files.trusted.length > 1 || isRunning(readRotation(replica)) ? 'a key rotation is running' : undefined,
+    issue: () => Promise.resolve({ client: keys.ca.certPem, serving: keys.ca.certPem }),
+    isPeer: (name: string) => peers().includes(name),
+    fresh: () => reads.fresh(undefined),
+    hasMajority: () => majorityState(replica.registry, replica.view?.voters ?? []).held,
+    forward: () => undefined,
+  };
+  const service: Service = {
+    name: 'worker-api',
+    start: () => Promise.resolve(void (isServing = true)),
+    async stop() {
+      isServing = false;
+      await (await hub)?.stop();
+    },
+  };
+  return {
+    service,
+    isServing: () => isServing,
+    keys: keys.files,
+    authorizer: pipeline.authorizer,
+    clientOf: deps.clientOf,
+    handlers: workerHandlers(deps),
+    /** Creates a worker token for that node name, and joins with it. */
+    async join(name: string, publicKey: Buffer) {
+      const request = { addresses: [`${id}:6443`], caHash: 'h', ttlMs: TOKEN_MS, worker: true, node: name };
+      const token = parseToken(await createToken({ ...base, store: deps.tokens }, request), 0);
+      const body = {
+        tokenId: token.id,
+        tokenSecret: token.secret,
+        publicKey: publicKey.toString('base64'),
+        node: { metadata: { name } },
+      };
+      return joinWorker(deps, Buffer.from(JSON.stringify(body)));
+    },
+  };
+}
+
+export type WorkerApi = ReturnType<typeof createWorkerApi>;

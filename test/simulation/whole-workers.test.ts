@@ -1,0 +1,46 @@
+/** Scenarios with a simulated worker, under the invariants of the data histories. */
+import assert from 'node:assert/strict';
+import { NODES, PODS } from '../../src/api/resource.js';
+import { isReady } from '../../src/api/readiness.js';
+import type { Node, Pod } from '../../src/api/types/core-v1.js';
+import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimWorker } from '../../src/testing/sim-worker.js';
+import { apply } from './data/commands.js';
+import { repair } from './data/faults.js';
+import { addWorkers } from './data/history.js';
+import { findAt, listAt } from './data/ledger.js';
+import { isolateBystander } from './data/workers.js';
+import { World } from './data/world.js';
+
+describe('a worker', function () {
+  this.timeout(120_000);
+
+  it('keeps its pod and its ephemeral volume when a peer that was cut off has evicted the pod', async () => {
+    const world = await World.boot(1, 3, undefined, { workers: 1 });
+    const { cluster } = world;
+    const { sim } = cluster;
+    const worker = cluster.workers[0] as SimWorker;
+    const { contents } = cluster.machineOf(worker.id).volumes;
+    const first = sim.peers[0] as SimPeer;
+    const scenario = async () => {
+      await addWorkers(world);
+      await apply(world, first, { namespace: 'shop', apps: ['cache'] });
+      assert.ok(await world.waitFor(() => contents.size === 1, 10_000));
+      const [volumes, uid] = [[...contents.keys()], listAt(first, PODS)[0]?.metadata.uid];
+      const podAt = (peer: SimPeer) => listAt<Pod>(peer, PODS).find(({ metadata }) => metadata.uid === uid);
+      await isolateBystander(world, worker, first);
+      assert.ok(await world.waitFor(() => !sim.peers.every(podAt), 90_000), 'the minority evicts the pod');
+      await repair(world);
+      assert.ok(await world.waitFor(() => sim.isSettled(), 20_000));
+      await world.sleep(8_000);
+      assert.deepEqual([...world.problems.keys()], []);
+      assert.deepEqual([...contents.keys()], volumes);
+      for (const peer of sim.peers) {
+        assert.equal(podAt(peer)?.status?.phase, 'Running');
+        assert.equal(podAt(peer)?.metadata.deletionTimestamp, undefined);
+        assert.ok(isReady(findAt<Node>(peer, NODES, '', worker.id)));
+      }
+    };
+    await sim.until(scenario(), 300_000).finally(() => world.end());
+  });
+});
