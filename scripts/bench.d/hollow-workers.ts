@@ -14,8 +14,8 @@ import { seededRandom } from '../../src/base/random.js';
 import { Informer } from '../../src/client/informer.js';
 import { newNode } from '../../src/node/kubelet/node-identity.js';
 import { JoinError } from '../../src/security/ca/token.js';
-import { newWorkerKey } from '../../src/worker/identity.js';
-import { WorkerSession } from '../../src/worker/session.js';
+import { newWorkerKey } from '../../src/workers/machine/identity.js';
+import { WorkerSession } from '../../src/workers/machine/session.js';
 import { addressOf, nameOf, startNode } from './hollow-kubelets.js';
 
 const TOGETHER = 10;

@@ -35,7 +35,7 @@ function importProblems(file) {
     if (
       /^cli\/commands\/(agent|backup|restore|store|check|link-witness|install|uninstall|reset|upgrade)\.ts$/.test(path)
     )
-      allowed.push('agent', 'admin/offline', 'security/identity');
+      allowed.push('agent', 'admin/offline', 'backups/restore-from-target.js', 'security/identity');
     if (!allowed.some((prefix) => to === prefix || to.startsWith(`${prefix}/`)))
       problems.push(`${file}: must not import ${target}`);
   }

@@ -5,7 +5,7 @@ import type { KindRegistry } from '../api/schema/registry.js';
 import type { APIService } from '../api/types/apiregistration-v1.js';
 import { metricText } from '../node/kubelet/server/prometheus-text.js';
 import type { ObjectReader } from '../store/object-store.js';
-import { backupMetrics } from './backups/health.js';
+import { backupMetrics } from '../backups/peer/health.js';
 import { VERSION } from '../api/features/build-version.js';
 
 const { major, minor, gitVersion, gitCommit, gitTreeState, buildDate, goVersion, compiler, platform } = VERSION;

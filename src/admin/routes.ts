@@ -20,10 +20,10 @@ import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
 import type { PeerForwarder } from './peer-forwarding.js';
-import type { RotationCoordinator } from './rotation/coordinator.js';
+import type { RotationCoordinator } from '../rotation/coordinator.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
-import { registryRoutes, type RegistryHandlers } from './registry/routes.js';
-import { workerRoutes, type WorkerHandlers } from './workers/routes.js';
+import { registryRoutes, type RegistryHandlers } from '../registry/server/routes.js';
+import { workerRoutes, type WorkerHandlers } from '../workers/peer/routes.js';
 
 const ROOT = '/skein/v1/';
 const [KIB, GIB] = [2 ** 10, 2 ** 30];

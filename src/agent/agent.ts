@@ -26,7 +26,7 @@ import { SealedDisk } from '../store/sealed-disk.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
 import { createApi } from './api.js';
-import { createBackups } from './backups.js';
+import { createBackups } from '../backups/feature.js';
 import type { AgentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
@@ -37,10 +37,10 @@ import { Certificates } from '../security/identity/certificates.js';
 import { Keyring } from '../security/identity/keyring.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, type Enrolment, type MachineNames } from './identity.js';
-import { createKeyRotation } from './key-rotation.js';
+import { createKeyRotation } from '../rotation/feature.js';
 import { MachineAddress } from '../host/machine-address.js';
 import { listenHostOf, machineNames } from './machine-names.js';
-import { createFederation } from './federation.js';
+import { createFederation } from '../federation/feature.js';
 import { createMesh, type Mesh, type MeshView } from './mesh.js';
 import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
@@ -55,12 +55,12 @@ import { readNextStoreKey, storeKeyFor } from '../security/identity/store-key.js
 import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from './run-options.js';
-import { createRegistry } from './registry.js';
+import { createRegistry } from '../registry/feature.js';
 import { nodeRequest } from './volumes.js';
 import { kubernetesIp } from './service-addresses.js';
 import { plainStartError, surviveUncaughtErrors } from './start-errors.js';
-import { createWorkers, workerAddresses } from './workers.js';
-import { WorkerDirectory } from '../cluster/workers/directory.js';
+import { createWorkers, workerAddresses } from '../workers/feature.js';
+import { WorkerDirectory } from '../workers/peer/directory.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when

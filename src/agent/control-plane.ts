@@ -20,7 +20,7 @@ import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Keyring } from '../security/identity/keyring.js';
 import type { MachineWatch } from '../p2p/machine-watch.js';
 import type { Api } from './api.js';
-import type { Backups } from './backups.js';
+import type { Backups } from '../backups/feature.js';
 import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { createMergeReporter } from '../cluster/partition-warnings.js';

@@ -3,7 +3,7 @@ import type { Clock } from '../base/clock.js';
 import { silentLogger } from '../base/log.js';
 import { MachineAddress } from '../host/machine-address.js';
 import { loadIdentity } from '../security/ca/identity-store.js';
-import { loadWorkerIdentity } from '../worker/identity.js';
+import { loadWorkerIdentity } from '../workers/machine/identity.js';
 import type { AgentConfig } from './config.js';
 import { machineRangeWarning } from './pod-range.js';
 

@@ -98,6 +98,6 @@ export async function takeRole(config: AgentConfig, warn: (text: string) => void
 
 async function isNewToken(dataDir: string, text: string): Promise<boolean> {
   const { id, secret } = parseToken(text, 0);
-  const { loadWorkerIdentity } = await import('../worker/identity.js');
+  const { loadWorkerIdentity } = await import('../workers/machine/identity.js');
   return secret !== '' && id !== (await loadWorkerIdentity(dataDir))?.tokenId;
 }

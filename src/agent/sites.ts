@@ -11,7 +11,7 @@ import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import type { Mesh } from './mesh.js';
 import { createNodePaths, type NodePaths } from './node-paths.js';
-import type { WorkerDirectory } from '../cluster/workers/directory.js';
+import type { WorkerDirectory } from '../workers/peer/directory.js';
 
 export interface Sites extends Pick<NodePaths, 'forNode'> {
   readonly addresses: NodeAddresses;

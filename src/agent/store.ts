@@ -15,7 +15,7 @@ import { warningExecutor } from '../cluster/partition-warnings.js';
 import { createKindPolicies } from '../cluster/kind-policies.js';
 import { majorityExecutor } from '../cluster/majority.js';
 import { majorityState, withoutMajority } from '../cluster/majority-state.js';
-import { rotationExecutor } from '../cluster/rotation/record.js';
+import { rotationExecutor } from '../rotation/record.js';
 import { deadNodes } from '../cluster/liveness.js';
 import type { MeshView } from './mesh.js';
 import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';

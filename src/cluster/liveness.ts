@@ -12,7 +12,7 @@ import type { ObjectReader } from '../store/object-store.js';
 import type { PathSummary } from './network/path-summary.js';
 import { internalIps } from '../api/cloud-nodes.js';
 import { KUBELET_LABEL } from '../api/node-kinds.js';
-import { workerMemberOf } from './workers/directory.js';
+import { workerMemberOf } from '../workers/peer/directory.js';
 
 /** What a peer spreads about itself with its heartbeats. */
 export interface PeerAttributes {

@@ -2,14 +2,14 @@
  * Key rotation on a simulated peer: the real participant and coordinator, with keys that are only names. Real keys are made by
  * `crypto.subtle`, which finishes at no defined simulated time.
  */
-import { RotationCoordinator } from '../admin/rotation/coordinator.js';
+import { RotationCoordinator } from '../rotation/coordinator.js';
 import type { ComponentBase } from '../agent/base.js';
 import type { RotationStage } from '../api/key-rotation.js';
 import type { Clock } from '../base/clock.js';
 import type { Client } from '../client/client.js';
-import { OnDemandRotation } from '../cluster/rotation/on-demand.js';
-import { RotationParticipant, type KeyHolder } from '../cluster/rotation/participant.js';
-import type { HeldKeys } from '../cluster/rotation/steps.js';
+import { OnDemandRotation } from '../rotation/on-demand.js';
+import { RotationParticipant, type KeyHolder } from '../rotation/participant.js';
+import type { HeldKeys } from '../rotation/steps.js';
 import { MeshDirectory } from '../p2p/mesh-directory.js';
 import type { Membership } from '../p2p/membership.js';
 import type { Replica } from '../store/replication/replica.js';

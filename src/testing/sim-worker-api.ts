@@ -1,13 +1,13 @@
 /** What a simulated peer does for workers: the real join, feed, authorizer and admission, without HTTPS and certificates. */
 import { createTokenStore } from '../admin/tokens.js';
-import { FeedHub } from '../admin/workers/feed-hub.js';
-import { workerHandlers } from '../admin/workers/handlers.js';
-import { joinWorker } from '../admin/workers/join.js';
+import { FeedHub } from '../workers/peer/feed-hub.js';
+import { workerHandlers } from '../workers/peer/handlers.js';
+import { joinWorker } from '../workers/peer/join.js';
 import type { ComponentBase } from '../agent/base.js';
 import type { FeedInfo } from '../api/workers/protocol.js';
 import type { Service } from '../base/lifecycle.js';
 import { majorityState } from '../cluster/majority-state.js';
-import { isRunning, readRotation } from '../cluster/rotation/record.js';
+import { isRunning, readRotation } from '../rotation/record.js';
 import { InProcessClient } from '../control/apiserver/client.js';
 import type { ApiPipeline } from '../control/apiserver/pipeline.js';
 import type { UserInfo } from '../security/authn/user.js';

@@ -1,7 +1,7 @@
 /** The steps of a key rotation on a witness, which gets a new CA certificate, handshake keys and membership record, and no secret. */
 import type { Clock } from '../../base/clock.js';
-import type { KeyHolder } from '../../cluster/rotation/participant.js';
-import type { HeldKeys } from '../../cluster/rotation/steps.js';
+import type { KeyHolder } from '../../rotation/participant.js';
+import type { HeldKeys } from '../../rotation/steps.js';
 import { certificateHash, withFormerCa } from '../../security/ca/ca-hash.js';
 import type { WitnessGrant } from '../../security/ca/join-protocol.js';
 import { checkMembership } from '../../security/ca/membership-record.js';

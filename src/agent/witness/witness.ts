@@ -31,7 +31,7 @@ import { witnessNetwork } from '../../cluster/witness/witness-network.js';
 import { removeDamagedStores, scrubStore } from '../../cluster/witness/scrub.js';
 import { JoinGateway } from './join-gateway.js';
 import { enrolWitness } from './witness-identity.js';
-import { OnDemandRotation } from '../../cluster/rotation/on-demand.js';
+import { OnDemandRotation } from '../../rotation/on-demand.js';
 import { certificateHash } from '../../security/ca/ca-hash.js';
 import type { RunOptions } from '../run-options.js';
 
@@ -89,7 +89,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
     ...rotationDeps,
     held: { activeCa: certificateHash(enrolment.identity.caCertPem), rotation: enrolment.identity.rotation },
     load: async () => {
-      const { RotationParticipant } = await import('../../cluster/rotation/participant.js');
+      const { RotationParticipant } = await import('../../rotation/participant.js');
       const { WitnessKeys } = await import('./witness-keys.js');
       const keys = new WitnessKeys({ ...base, mesh }, config.dataDir, enrolment.identity);
       return { participant: new RotationParticipant({ ...rotationDeps, keys, gate, transport }) };

@@ -12,7 +12,7 @@ import { newNode } from '../../node/kubelet/node-identity.js';
 import { ask } from '../../security/ca/join-client.js';
 import { parseObject, refusalIn } from '../../security/ca/join-protocol.js';
 import { JoinError } from '../../security/ca/token.js';
-import { readIfPresent, writePrivate } from '../../worker/files.js';
+import { readIfPresent, writePrivate } from '../../workers/machine/files.js';
 import {
   isFor,
   loadWorkerIdentity,
@@ -20,7 +20,7 @@ import {
   publicKeyOf,
   saveWorkerIdentity,
   type WorkerIdentity,
-} from '../../worker/identity.js';
+} from '../../workers/machine/identity.js';
 import { parseLabel, parseTaint } from '../config-node.js';
 import type { AgentConfig } from '../config.js';
 import { listenHostOf } from '../machine-names.js';

@@ -4,8 +4,8 @@ import { RegistryError } from '../../api/registry/errors.js';
 import type { Service } from '../../base/lifecycle.js';
 import type { HttpConnection } from '../../client/http-connection.js';
 import type { ClusterImages } from '../../node/images/cluster-images.js';
-import type { RegistryReader } from '../../node/images/registry/reader.js';
-import { readIfPresent, writePrivate } from '../../worker/files.js';
+import type { RegistryReader } from '../../registry/blobs/reader.js';
+import { readIfPresent, writePrivate } from '../../workers/machine/files.js';
 import type { AgentConfig } from '../config.js';
 import type { NodeDeps } from '../kubelet.js';
 import { WORKER_DIRECTORY } from '../../security/ca/has-identity.js';
@@ -45,9 +45,9 @@ export function createWorkerImages(
 ): { readonly images: ClusterImages; readonly service: Service } {
   async function load() {
     const [{ remoteRegistry }, { LoopbackRegistry }, { locateImage }] = await Promise.all([
-      import('../../worker/remote-registry.js'),
-      import('../../node/images/registry/loopback.js'),
-      import('../../node/images/registry/locate.js'),
+      import('../../workers/machine/remote-registry.js'),
+      import('../../registry/blobs/loopback.js'),
+      import('../../registry/blobs/locate.js'),
     ]);
     const reader = remoteRegistry(connection);
     const tags = await remembering(reader, join(dataDir, WORKER_DIRECTORY, 'images.json'));

@@ -4,7 +4,7 @@ import { NODES } from '../../api/resource.js';
 import type { Clock } from '../../base/clock.js';
 import { HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
-import { loadWorkerIdentity } from '../../worker/identity.js';
+import { loadWorkerIdentity } from '../../workers/machine/identity.js';
 
 const CONNECT_MS = 3_000;
 

@@ -4,12 +4,12 @@ import type { Node } from '../../api/types/core-v1.js';
 import type { Cancel } from '../../base/clock.js';
 import { NodeAddresses } from '../../cluster/network/node-addresses.js';
 import { NodeServers } from '../../cluster/network/node-servers.js';
-import { WorkerDirectory } from '../../cluster/workers/directory.js';
-import type { WorkerLinks } from '../../cluster/workers/links.js';
+import { WorkerDirectory } from '../../workers/peer/directory.js';
+import type { WorkerLinks } from '../../workers/peer/links.js';
 import type { PathMesh } from '../../node/network/paths/mesh.js';
 import type { Member } from '../../p2p/membership-view.js';
 import type { PeerId } from '../../p2p/transport.js';
-import type { WorkerSession } from '../../worker/session.js';
+import type { WorkerSession } from '../../workers/machine/session.js';
 import type { NodeSettings } from '../node-settings.js';
 import { createNodePaths, type NodePathsParts } from '../node-paths.js';
 

@@ -77,7 +77,7 @@ function configureList(command: Command, context: CliContext): void {
 
 async function listAt(url: string, flags: TargetFlags, context: CliContext) {
   const access = targetOf(url, flags, context);
-  const { listTarget } = await import('../../admin/offline/restore-from-target.js');
+  const { listTarget } = await import('../../backups/restore-from-target.js');
   return listTarget({ command: launchedCommand, clock: context.clock, random: systemRandom }, access, tmpdir());
 }
 

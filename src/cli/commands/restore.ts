@@ -70,7 +70,7 @@ async function restoreFile(file: string, flags: Flags, context: CliContext): Pro
 async function restoreTarget(url: string, flags: Flags, context: CliContext): Promise<void> {
   const dataDir = dataDirOf(flags, context);
   const access = targetOf(url, flags, context);
-  const { restoreFromTarget } = await import('../../admin/offline/restore-from-target.js');
+  const { restoreFromTarget } = await import('../../backups/restore-from-target.js');
   const { replace = false, backup, nodes: minNodes = 1 } = flags;
   const deps = { command: launchedCommand, clock: context.clock, random: systemRandom };
   const restored = await restoreFromTarget(deps, access, { dataDir, replace, backup, minNodes });

@@ -71,7 +71,7 @@ import { cloudNodesController } from './cloudnodes/controller.js';
 import { bootstrapTokensController } from './kubeletnodes/bootstrap-tokens.js';
 import { kubeletNodesController, type KubeletNodesOptions } from './kubeletnodes/controller.js';
 import { policyWarningsController } from './kubeletnodes/policy-warnings.js';
-import { registryImagesController } from './registryimages/controller.js';
+import { registryImagesController } from '../../registry/collector/controller.js';
 
 export interface ControllersOptions
   extends

@@ -14,7 +14,7 @@ import { PROTECTIONS, type Protection } from '../../api/federation/protection.js
 import { RegistryError } from '../../api/registry/errors.js';
 import { MAX_MANIFEST_BYTES, parseManifest, type Descriptor } from '../../api/registry/manifest.js';
 import { isDigest, isTag, parseRepository, type Repository } from '../../api/registry/names.js';
-import type { RegistryReader } from '../../node/images/registry/reader.js';
+import type { RegistryReader } from '../../registry/blobs/reader.js';
 import type { Caller, Link } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 import { unlessAbsent } from '../volumes/records.js';

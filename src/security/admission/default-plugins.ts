@@ -33,7 +33,7 @@ import {
 import { taintNodesByCondition } from './taint-nodes.js';
 import { cloudNodes } from './cloud-nodes.js';
 import { upstreamKubelets } from './upstream-kubelets.js';
-import { workerRestriction } from './worker-restriction.js';
+import { workerRestriction } from '../../workers/access/worker-restriction.js';
 
 export interface AdmissionOptions {
   readonly services: ServiceAllocationOptions;

@@ -12,7 +12,7 @@ import type { ResourceSlice } from '../../api/types/resource-v1.js';
 import { nodeNameOf } from '../authz/node/node-identity.js';
 import { podReferences } from '../authz/node/references.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin, Requester } from './admission.js';
-import { isLeftToWorkerRestriction } from './worker-restriction.js';
+import { isLeftToWorkerRestriction } from '../../workers/access/worker-restriction.js';
 
 const MIRROR = 'kubernetes.io/config.mirror';
 const LEASE_NAMESPACE = 'kube-node-lease';

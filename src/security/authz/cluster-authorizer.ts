@@ -15,9 +15,9 @@ import { NodeAuthorizer } from './node/node-authorizer.js';
 import { NodePods } from './node/node-pods.js';
 import { GrantIndex } from './rbac/grant-index.js';
 import { RbacAuthorizer } from './rbac/rbac-authorizer.js';
-import { Assignments } from './worker/assignments.js';
-import type { ScopeSources } from './worker/scope.js';
-import { WorkerAuthorizer } from './worker/worker-authorizer.js';
+import { Assignments } from '../../workers/access/assignments.js';
+import type { ScopeSources } from '../../workers/access/scope.js';
+import { WorkerAuthorizer } from '../../workers/access/worker-authorizer.js';
 
 export interface ClusterAuthorization {
   readonly authorizer: Authorizer;

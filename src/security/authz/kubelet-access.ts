@@ -10,7 +10,7 @@ import { type Authenticator, bearerTokenOf, subjectOf } from '../authn/authentic
 import { ANONYMOUS_USER, MASTERS_GROUP, NODES_GROUP, type UserInfo } from '../authn/user.js';
 import type { AuthorizationAttributes, AuthorizationDecision } from './authorizer.js';
 import { workerOf } from '../../api/workers/nodes.js';
-import { transferOf } from './worker/kubelet-paths.js';
+import { transferOf } from '../../workers/access/kubelet-paths.js';
 
 const VERBS: Readonly<Record<string, string>> = {
   POST: 'create',

@@ -5,7 +5,7 @@
 import { NODES } from '../../../src/api/resource.js';
 import type { RotationOrder } from '../../../src/api/key-rotation.js';
 import { workerIdOf } from '../../../src/api/workers/nodes.js';
-import { isRunning, readRotation } from '../../../src/cluster/rotation/record.js';
+import { isRunning, readRotation } from '../../../src/rotation/record.js';
 import type { Life, SimPeer } from '../../../src/testing/sim-cluster.js';
 import type { Command } from './commands.js';
 import { findAt } from './ledger.js';

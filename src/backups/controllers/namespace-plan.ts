@@ -1,0 +1,187 @@
+/** The objects to create for the restore of a namespace or of one claim, in order. What controllers make again is left out. Pure. */
+import type { Manifest, SavedVolume } from '../../api/backups/catalog.js';
+import { claimClassifier, isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
+import type { BackupRestoreSpec } from '../../api/backups/resources.js';
+import { unboundClaim } from '../../api/backups/restored-claims.js';
+import { controllerOf, type KubeObject, type OwnerReference } from '../../api/object.js';
+import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SERVICES, type ResourceRef } from '../../api/resource.js';
+import type { Job } from '../../api/types/batch-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service } from '../../api/types/core-v1.js';
+import type { ManagedFieldsEntry } from '../../api/types/meta-v1.js';
+import type { RoleBinding } from '../../api/types/rbac-v1.js';
+import { isRecord } from '../../base/is-record.js';
+import { isPodTerminated } from '../../control/controllers/pod-state.js';
+
+export interface PlannedObject {
+  readonly resource: ResourceRef;
+  readonly object: KubeObject;
+  /** As in the backup. Owners are set when all objects have their new uids. */
+  readonly uid: string;
+  readonly owners: readonly OwnerReference[];
+  /** Who owned which fields. Without them, a later apply would not remove the fields that it no longer sets. */
+  readonly managers: readonly ManagedFieldsEntry[];
+  /** Of a claim that gets data. */
+  readonly volume?: SavedVolume | undefined;
+}
+
+export interface NamespacePlan {
+  readonly objects: readonly PlannedObject[];
+  readonly warnings: readonly string[];
+}
+
+const NEVER_RESTORED = new Set([
+  '/events',
+  'events.k8s.io/events',
+  'coordination.k8s.io/leases',
+  'apps/controllerrevisions',
+  'snapshot.storage.k8s.io/volumesnapshots',
+]);
+const MADE_BY_THEIR_CONTROLLER = new Set([
+  '/pods',
+  'apps/replicasets',
+  'batch/jobs',
+  'discovery.k8s.io/endpointslices',
+  'resource.k8s.io/resourceclaims',
+]);
+/** What pods need comes before what makes pods, and a StatefulSet finds its claims there. A new quota refuses everything for a moment. */
+const FIRST = [
+  'networkpolicies',
+  'serviceaccounts',
+  'secrets',
+  'configmaps',
+  'persistentvolumeclaims',
+  'limitranges',
+  'services',
+];
+const rankOf = ({ resource }: ResourceRef) =>
+  FIRST.includes(resource) ? FIRST.indexOf(resource) : FIRST.length + Number(resource === 'resourcequotas');
+
+/** `stored` has the namespace's objects and the cluster's PersistentVolumes. */
+export function planNamespace(
+  stored: readonly StoredObject[],
+  manifest: Manifest,
+  restore: string,
+  { namespace = '', claim, toNamespace = namespace, toClaim }: Omit<BackupRestoreSpec, 'target'>,
+): NamespacePlan {
+  const dataOf = claimClassifier(objectsOf<PersistentVolume>(stored, PERSISTENTVOLUMES));
+  const own = stored.filter(
+    (one) =>
+      one.object.metadata.namespace === namespace &&
+      (!one.object.metadata.deletionTimestamp || isOf(one, PERSISTENTVOLUMECLAIMS)),
+  );
+  const selecting = new Set(
+    objectsOf<Service>(own, SERVICES).flatMap(({ metadata, spec }) => (spec?.selector ? [metadata.name] : [])),
+  );
+  const saved = new Map(manifest.volumes.filter((one) => one.namespace === namespace).map((one) => [one.claim, one]));
+  const objects: PlannedObject[] = [];
+  const warnings: string[] = [];
+  for (const one of own) {
+    const { name = '', uid = '', ownerReferences: owners = [] } = one.object.metadata;
+    const isClaim = isOf(one, PERSISTENTVOLUMECLAIMS);
+    if ((claim !== undefined && !(isClaim && name === claim)) || isDerived(one, selecting)) continue;
+    const data = isClaim ? dataOf(one.object as PersistentVolumeClaim) : undefined;
+    const volume = isClaim ? saved.get(name) : undefined;
+    if (data === 'transient' || (data === 'unbound' && one.object.metadata.deletionTimestamp)) continue;
+    if (data === 'foreign' || data === 'restoring' || data === 'lost' || (data === 'saved' && !volume)) {
+      warnings.push(`claim ${name} was not restored: the backup does not have its data`);
+      continue;
+    }
+    const changed = isClaim
+      ? unboundClaim(one.object as PersistentVolumeClaim, volume && restore)
+      : renewed(one, namespace, toNamespace);
+    const object = placed(changed, toNamespace, toClaim ?? name);
+    const version = object.apiVersion?.split('/').at(-1) ?? '';
+    const resource = { group: one.group, version, resource: one.resource, kind: object.kind ?? '', namespaced: true };
+    objects.push({ resource, object, uid, owners, managers: managersOf(one.object), volume });
+  }
+  return { objects: objects.sort((a, b) => rankOf(a.resource) - rankOf(b.resource)), warnings };
+}
+
+function isDerived(
+  { group, resource, object }: StoredObject,
+  selectingServices: ReadonlySet<string | undefined>,
+): boolean {
+  const kind = `${group}/${resource}`;
+  if (NEVER_RESTORED.has(kind) || (MADE_BY_THEIR_CONTROLLER.has(kind) && controllerOf(object))) return true;
+  if (kind === '/pods') return isPodTerminated(object as Pod);
+  if (kind === '/endpoints') return selectingServices.has(object.metadata.name);
+  if (kind === '/configmaps') return object.metadata.name === 'kube-root-ca.crt';
+  // It would run again.
+  const conditions = kind === 'batch/jobs' ? (object as Job).status?.conditions : undefined;
+  return conditions?.some(({ type, status }) => ['Complete', 'Failed'].includes(type) && status === 'True') ?? false;
+}
+
+/** The status is not restored, so nobody owns any of it. */
+export const managersOf = ({ metadata }: KubeObject): ManagedFieldsEntry[] =>
+  (metadata.managedFields ?? []).filter(({ subresource }) => subresource !== 'status');
+
+/** A new object with the content of an old one. */
+export function placed(original: KubeObject, namespace: string | undefined, name: string): KubeObject {
+  const { status: _, ...object } = original;
+  const { labels, annotations } = object.metadata;
+  const place = namespace === undefined ? {} : { namespace };
+  return { ...object, metadata: { ...place, name, ...(labels && { labels }), ...(annotations && { annotations }) } };
+}
+
+const without = <T extends object>(value: T | undefined, ...keys: readonly string[]): T =>
+  Object.fromEntries(Object.entries(value ?? {}).filter(([key]) => !keys.includes(key))) as T;
+
+const JOB_UID_LABELS = ['controller-uid', 'batch.kubernetes.io/controller-uid'];
+
+/** Without what the old cluster had allocated to it. */
+function renewed({ group, resource, object: original }: StoredObject, from: string, to: string): KubeObject {
+  const object = from === to ? original : (withImagesMoved(original, from, to) as KubeObject);
+  switch (`${group}/${resource}`) {
+    case '/pods':
+      return {
+        ...object,
+        spec: without((object as Pod).spec, 'nodeName', 'ephemeralContainers', 'priority', 'overhead'),
+      };
+    case '/services':
+      return { ...object, spec: serviceSpec(object as Service, from === to) };
+    case '/secrets': {
+      if ((object as Secret).type !== 'kubernetes.io/service-account-token') return object;
+      const annotations = without(object.metadata.annotations, 'kubernetes.io/service-account.uid');
+      return { ...without(object, 'data'), metadata: { ...object.metadata, annotations } };
+    }
+    case 'batch/jobs': {
+      const { spec, metadata } = object as Job;
+      if (!spec || spec.manualSelector) return object;
+      const pod = { ...spec.template.metadata, labels: without(spec.template.metadata?.labels, ...JOB_UID_LABELS) };
+      return {
+        ...object,
+        metadata: { ...metadata, labels: without(metadata.labels, ...JOB_UID_LABELS) },
+        spec: { ...without(spec, 'selector'), template: { ...spec.template, metadata: pod } },
+      };
+    }
+    case 'rbac.authorization.k8s.io/rolebindings': {
+      const subjects = (object as RoleBinding).subjects?.map((one) =>
+        one.namespace === from ? { ...one, namespace: to } : one,
+      );
+      return { ...object, ...(subjects && { subjects }) };
+    }
+    default:
+      return object;
+  }
+}
+
+/** A copy under another name must not take the node ports of the original. */
+function serviceSpec({ spec }: Service, keepsPorts: boolean): Service['spec'] {
+  const unaddressed = spec?.clusterIP === 'None' ? spec : without(spec, 'clusterIP', 'clusterIPs');
+  if (keepsPorts) return unaddressed;
+  const ports = spec?.ports?.map((port) => without(port, 'nodePort'));
+  return { ...without(unaddressed, 'healthCheckNodePort', 'loadBalancerIP', 'externalIPs'), ...(ports && { ports }) };
+}
+
+/** Pods may use only their own namespace's images of the cluster's registry. */
+function withImagesMoved(value: unknown, from: string, to: string, key = ''): unknown {
+  const prefix = `${CLUSTER_REGISTRY}/${from}/`;
+  if (typeof value === 'string') {
+    const isImage = (key === 'image' || key === 'reference') && value.startsWith(prefix);
+    return isImage ? `${CLUSTER_REGISTRY}/${to}/${value.slice(prefix.length)}` : value;
+  }
+  if (Array.isArray(value)) return value.map((item) => withImagesMoved(item, from, to));
+  if (!isRecord(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, withImagesMoved(item, from, to, name)]));
+}

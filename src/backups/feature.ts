@@ -1,0 +1,75 @@
+/** Scheduled backups on this peer. Their code is loaded when the cluster first has a schedule. */
+import { DELEGATION_PATH } from '../api/backups/resources.js';
+import type { BackupDeps } from '../admin/backup-endpoint.js';
+import type { PeerBackups, PeerBackupsDeps } from './peer/peer-backups.js';
+import type { Service } from '../base/lifecycle.js';
+import { majorityState } from '../cluster/majority-state.js';
+import type { NodeServers } from '../cluster/network/node-servers.js';
+import { VERSION } from '../control/apiserver/http/path-handler.js';
+import type { ObjectReads } from '../control/apiserver/reads/object-reads.js';
+import { backupStarter } from './controllers/starter.js';
+import type { ControllerEnvironment } from '../control/controllers/deps.js';
+import { launchedCommand } from '../host/launcher.js';
+import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
+import type { NodeIdentity } from '../security/ca/identity-store.js';
+import type { Keyring } from '../security/identity/keyring.js';
+import type { Replica } from '../store/replication/replica.js';
+import type { KeyRotation } from '../rotation/feature.js';
+
+export interface BackupsDeps extends Pick<PeerBackupsDeps, 'client' | 'clock' | 'registry'> {
+  readonly replica: Pick<Replica, 'registry' | 'view' | 'snapshot'>;
+  readonly reads: Pick<ObjectReads, 'fresh'>;
+  readonly keyring: Pick<Keyring, 'identity'>;
+  readonly rotation: Pick<KeyRotation, 'refuseWhileRunning'>;
+  readonly servers: Pick<NodeServers, 'kubelet'>;
+}
+
+export interface Backups {
+  /** The store as any backup reads it. */
+  readonly store: BackupDeps;
+  /** For a term of the `controllers` role. */
+  readonly controllers: (environment: ControllerEnvironment) => Service;
+  /** For the kubelet's server. */
+  readonly handler: ExtraHandler;
+}
+
+export function createBackups(
+  deps: BackupsDeps,
+  { nodeName, clusterId, clusterCidr, serviceCidr }: NodeIdentity,
+  dataDir: string,
+): Backups {
+  const { replica, servers, reads, keyring, rotation, clock } = deps;
+  const store: BackupDeps = {
+    fresh: () => reads.fresh(undefined),
+    snapshot: () => replica.snapshot(),
+    facts: { clusterId, clusterCidr, serviceCidr, version: VERSION.gitVersion },
+    keys: () => {
+      rotation.refuseWhileRunning('a backup with keys');
+      const { caCertPem, caKeyPem, clusterSecret } = keyring.identity;
+      return { caCertPem, caKeyPem, clusterSecret };
+    },
+    nowMs: () => clock.nowMs(),
+  };
+  const parts: PeerBackupsDeps = {
+    ...deps,
+    store,
+    command: launchedCommand,
+    kubeletOf: (node) => servers.kubelet(node),
+    hasMajority: () => majorityState(replica.registry, replica.view?.voters ?? []).held,
+  };
+  let loaded: Promise<PeerBackups> | undefined;
+  const load = () =>
+    (loaded ??= import('./peer/peer-backups.js').then(({ PeerBackups }) => new PeerBackups(parts, nodeName, dataDir)));
+  return {
+    store,
+    controllers: (environment) => backupStarter(environment, load),
+    handler(request, response) {
+      if (request.url !== DELEGATION_PATH) return false;
+      load().then(
+        (backups) => backups.serve(request, response),
+        () => response.destroy(),
+      );
+      return true;
+    },
+  };
+}

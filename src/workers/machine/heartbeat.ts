@@ -1,0 +1,74 @@
+/** What a worker tells the cluster about itself besides its Node's status: that it lives, by its Lease, and its annotations. */
+import { isNotFound } from '../../api/errors.js';
+import { LEASES, NODES } from '../../api/resource.js';
+import type { Node } from '../../api/types/core-v1.js';
+import { rfc3339Micro } from '../../base/clock.js';
+import type { Service } from '../../base/lifecycle.js';
+import type { Client } from '../../client/client.js';
+import { Controller, type ControllerDeps } from '../../client/controller.js';
+import { ensureNodeLease } from '../../node/kubelet/node-lease.js';
+
+export interface HeartbeatDeps extends ControllerDeps {
+  readonly client: Client;
+  readonly isConnected: () => boolean;
+  readonly node: () => Node | undefined;
+  readonly annotations: () => Readonly<Record<string, string>>;
+}
+
+/** As Kubernetes' kubelet. */
+const RENEW_MS = 10_000;
+const [LEASE, ANNOTATIONS] = ['lease', 'annotations'];
+
+export class Heartbeat implements Service {
+  readonly name = 'worker-heartbeat';
+  private readonly controller: Controller;
+
+  constructor(
+    private readonly deps: HeartbeatDeps,
+    private readonly nodeName: string,
+  ) {
+    const reconcile = async (key: string) => {
+      const node = deps.node();
+      if (!node || !deps.isConnected()) return;
+      return key === LEASE ? this.renew(node) : this.annotate(node);
+    };
+    this.controller = new Controller(deps, { name: this.name, waitFor: [], workers: 2, reconcile });
+  }
+
+  start(): Promise<void> {
+    return this.controller.start();
+  }
+
+  stop(): Promise<void> {
+    return this.controller.stop();
+  }
+
+  /** To be called whenever a feed has caught up. */
+  connected(): void {
+    this.controller.queue.add(LEASE);
+    this.changed();
+  }
+
+  /** The annotations or the Node may have changed. */
+  changed(): void {
+    this.controller.queue.add(ANNOTATIONS);
+  }
+
+  private async renew(node: Node) {
+    const { client, clock } = this.deps;
+    try {
+      const spec = { renewTime: rfc3339Micro(clock.nowMs()) };
+      await client.patch(LEASES, 'kube-node-lease', this.nodeName, 'merge', { spec });
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+      await ensureNodeLease(client, clock, node);
+    }
+    return { requeueAfterMs: RENEW_MS };
+  }
+
+  private async annotate({ metadata }: Node): Promise<void> {
+    const annotations = this.deps.annotations();
+    if (Object.entries(annotations).every(([key, value]) => metadata.annotations?.[key] === value)) return;
+    await this.deps.client.patch(NODES, '', this.nodeName, 'merge', { metadata: { annotations } });
+  }
+}
