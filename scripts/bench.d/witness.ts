@@ -48,7 +48,7 @@ async function memoryGroup(limitBytes: number | undefined): Promise<string> {
 }
 
 /** On the third host; resolves with its process id. */
-async function startWitness(context: Context, cluster: Cluster, limitBytes: number | undefined): Promise<number> {
+async function startThirdSite(context: Context, cluster: Cluster, limitBytes: number | undefined): Promise<number> {
   const agent = cluster.agent(3);
   const node = join(dirname(agent.dataDir), 'node');
   await must('dd', [`if=${process.execPath}`, `of=${node}`, 'bs=1M', 'oflag=direct', 'status=none']);
@@ -110,7 +110,7 @@ async function fill(cluster: Cluster): Promise<void> {
 
 async function measure(context: Context, limitBytes: number | undefined) {
   const cluster = await openPair(context);
-  const pid = await startWitness(context, cluster, limitBytes);
+  const pid = await startThirdSite(context, cluster, limitBytes);
   await fill(cluster);
   await cluster.agent(2).kill();
   const api = await cluster.api(1);

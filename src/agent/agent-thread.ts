@@ -7,7 +7,7 @@ import { keepCompiledCode } from '../host/compiled-code.js';
 import { ownThreadPath, ThreadCpu } from '../host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../host/watchdog/work-board.js';
 import { WorkTracker } from '../host/watchdog/work-tracker.js';
-import type { WatchdogLink } from './containment.js';
+import type { WatchdogHandle } from './containment.js';
 import { STOP, type AgentThreadData, type FromAgentThread } from './thread-protocol.js';
 
 async function run(): Promise<void> {
@@ -28,7 +28,7 @@ async function run(): Promise<void> {
   cpu.close();
   post({ type: 'loaded', threadPath, facts: { heapLimitBytes: heapLimitBytes(), loadCpuMs } });
 
-  const watchdog: WatchdogLink = {
+  const watchdog: WatchdogHandle = {
     tracker,
     unpublished,
     restarts,

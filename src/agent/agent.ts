@@ -30,7 +30,7 @@ import { createBackups } from '../backups/feature.js';
 import type { AgentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
-import { createContainment, failStopClock, type WatchdogLink } from './containment.js';
+import { createContainment, failStopClock, type WatchdogHandle } from './containment.js';
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlist, PeerAllowlistEnforcer, registeredNames } from '../cluster/peer-allowlist.js';
 import { Certificates } from '../security/identity/certificates.js';
@@ -69,7 +69,7 @@ import { WorkerDirectory } from '../workers/peer/directory.js';
 export async function runAgent(
   config: AgentConfig,
   { signal, onProgress, onReady }: RunOptions,
-  watchdog: WatchdogLink,
+  watchdog: WatchdogHandle,
 ): Promise<void> {
   const log = createLogger({ level: config.logLevel, format: config.logFormat, nowMs: () => systemClock.nowMs() });
   const metrics = new PrometheusMetrics();
@@ -146,7 +146,7 @@ async function assemble(
   config: AgentConfig,
   { address, names, kernelEvents }: Place,
   enrolment: Enrolment,
-  watchdog: WatchdogLink,
+  watchdog: WatchdogHandle,
   onFailure: (error: unknown) => void,
 ): Promise<{ readonly agent: ServiceGroup; readonly replica: Replica }> {
   const { identity } = enrolment;

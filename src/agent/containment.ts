@@ -19,7 +19,7 @@ import type { ComponentBase } from './base.js';
 import type { AgentConfig } from './config.js';
 
 /** What the agent thread has of the watchdog. */
-export interface WatchdogLink {
+export interface WatchdogHandle {
   readonly tracker: WorkTracker;
   /** Quarantine records that may not be in the store yet. */
   readonly unpublished: readonly QuarantineRecord[];
@@ -42,7 +42,7 @@ interface ContainmentDeps extends ComponentBase {
   readonly membership: MembershipView;
   readonly keyring: Pick<Keyring, 'ca' | 'trustedPem'>;
   readonly renewals: TlsRenewals;
-  readonly watchdog: WatchdogLink;
+  readonly watchdog: WatchdogHandle;
   readonly addresses: Pick<NodeAddresses, 'serverHost' | 'onChange'>;
 }
 
@@ -61,7 +61,7 @@ export function createContainment(deps: ContainmentDeps, config: AgentConfig): C
 }
 
 /** For the store, which must not go on from a half-made change: an exception in one of its timers restarts the agent. */
-export function failStopClock(clock: Clock, watchdog: Pick<WatchdogLink, 'crash'>): Clock {
+export function failStopClock(clock: Clock, watchdog: Pick<WatchdogHandle, 'crash'>): Clock {
   const guarded = (callback: () => void) => () => {
     try {
       callback();

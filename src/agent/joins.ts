@@ -14,7 +14,7 @@ import { parseJoinRequest, type PeerAddress } from '../security/ca/join-protocol
 import type { JoinAnswer } from '../security/ca/join-server.js';
 import type { AgentConfig } from './config.js';
 import type { Mesh } from './mesh.js';
-import { JOIN_PROTOCOL, MAX_JOINS } from './witness/join-gateway.js';
+import { JOIN_PROTOCOL, MAX_JOINS } from './witness/join-forwarder.js';
 
 /** For `--dial`, in milliseconds: between two tries, for one connect, and for how long at most. */
 const REDIAL_MS = 2_000;

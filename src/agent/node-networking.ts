@@ -7,7 +7,7 @@ import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { KernelEvents, RULES } from '../node/network/kernel-events.js';
-import { NetlinkRelay } from '../node/network/netlink/relay.js';
+import { NetlinkProgram } from '../node/network/netlink/program.js';
 import { NodeNetwork } from '../node/network/network.js';
 import { createProxy } from '../node/proxy/proxy.js';
 import { DnsHeartbeat } from '../node/proxy/dns-heartbeat.js';
@@ -59,7 +59,7 @@ export function createNodeNetworking(
         {
           ...deps,
           command: launchedCommand,
-          openNetlink: (path) => NetlinkRelay.open(path, deps.clock),
+          openNetlink: (path) => NetlinkProgram.open(path, deps.clock),
           nodes,
           onReady: (gateway) => {
             dns.serveAt(gateway);

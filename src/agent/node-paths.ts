@@ -4,7 +4,7 @@ import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
-import { LinkLabeler, networksOf } from '../cluster/network/link-labeler.js';
+import { LanLabeler, networksOf } from '../cluster/network/lan-labeler.js';
 import { usesTunnel, type NodeAddresses } from '../cluster/network/node-addresses.js';
 import { pathMetrics } from '../cluster/network/path-metrics.js';
 import { PathMonitor, type PathMonitorDeps } from '../cluster/network/path-monitor.js';
@@ -85,7 +85,7 @@ export function createNodePaths(parts: NodePathsParts): NodePaths {
         nodeName,
       );
       const networks = () => networksOf(parts.address.own);
-      const labeler = new LinkLabeler({ ...deps, view, addresses, networks }, nodeName);
+      const labeler = new LanLabeler({ ...deps, view, addresses, networks }, nodeName);
       return new ServiceGroup('sites', [follow(deps, view), monitor, labeler, pathMetrics(deps, view)], deps.log);
     },
   };

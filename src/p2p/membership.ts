@@ -9,7 +9,7 @@ import { Packr } from 'msgpackr';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
-import { LinkDelay } from './link-delay.js';
+import { RoundTripTime } from './round-trip-time.js';
 import {
   decide,
   newMembershipState,
@@ -84,7 +84,7 @@ export class Membership implements Service, MembershipView {
   private own: Attributes = {};
   private version: number;
   private readonly attributes = new Map<PeerId, { readonly version: number; readonly value: Attributes }>();
-  private readonly delays = new Map<PeerId, LinkDelay>();
+  private readonly delays = new Map<PeerId, RoundTripTime>();
   private readonly listeners = new Set<() => void>();
   private watched: ReadonlySet<PeerId> = new Set();
   private watchAll = true;
@@ -125,7 +125,7 @@ export class Membership implements Service, MembershipView {
       this.transport.onMessage(CHANNEL, (from, message) => this.receive(from, message)),
       this.transport.subscribe({
         onConnected: (peer) => {
-          this.delays.set(peer.id, new LinkDelay());
+          this.delays.set(peer.id, new RoundTripTime());
           this.feed({ type: 'connected', peer, relay: this.transport.pathOf(peer.id)?.relay });
           this.heartbeat(peer.id, this.own);
         },

@@ -8,7 +8,7 @@ import { RoleRunner } from '../cluster/roles.js';
 import { NamespaceFence, type NamespaceFenceDeps } from '../federation/fence/namespace-fence.js';
 import { NodePermits } from '../federation/lease/node-permits.js';
 import { applyOperation, type Register } from '../federation/lease/register.js';
-import { answerLeases } from '../federation/lease/witness.js';
+import { answerLeases } from '../federation/lease/register-files.js';
 import { protectionPart } from '../federation/protection/part.js';
 import { overriding } from '../node/runtime/overriding.js';
 import { RuntimeError, type Runtime } from '../node/runtime/runtime.js';
@@ -109,7 +109,7 @@ export class SimFederation {
   }
 
   async start(): Promise<void> {
-    this.startWitness();
+    this.startThirdSite();
     for (const { sim } of this.sites) await sim.found();
     if (this.options.guards === false) return;
     this.clock.interval(GUARD_MS, () => this.guards.forEach((guard) => void guard.check()));
@@ -120,7 +120,7 @@ export class SimFederation {
     for (const { sim } of this.sites) for (const peer of sim.peers) peer.crash();
   }
 
-  startWitness(): void {
+  startThirdSite(): void {
     if (this.witness) return;
     this.witness = this.clock.skewed();
     serveRegisters(new SimLinks(this.internet, WITNESS, WITNESS, this.witness), this.registers);

@@ -19,7 +19,7 @@ import type { Trash } from '../node/volumes/trash/trash.js';
 import type { PeerId } from '../p2p/transport.js';
 import { Heartbeat } from '../workers/machine/heartbeat.js';
 import { Mirror, type Put } from '../workers/machine/mirror.js';
-import { PeerLink } from '../workers/machine/peer-link.js';
+import { PeerConnection } from '../workers/machine/peer-connection.js';
 import { WorkerClient } from '../workers/machine/worker-client.js';
 import type { PeerClock } from './sim-clock.js';
 import type { SimCluster } from './sim-cluster.js';
@@ -46,7 +46,7 @@ interface Identity {
 interface Life {
   readonly clock: PeerClock;
   readonly ended: Deferred<void>;
-  link?: PeerLink;
+  link?: PeerConnection;
   trash?: Trash;
 }
 
@@ -132,7 +132,7 @@ export class SimWorker {
     const hasCopy = this.restore(mirror, clock);
     const synced = deferred();
     const self = { clock, gone: life.ended.promise, name: this.id, address: machine.address };
-    const link: PeerLink = new PeerLink({
+    const link: PeerConnection = new PeerConnection({
       ...base,
       tls: () => ({ key: '', cert: '', ca: '' }),
       dial: (server) =>
@@ -204,7 +204,7 @@ export class SimWorker {
 }
 
 /** Stands in for `WorkerCredentials`: gets a certificate of the CA that its peer signs with, and never returns to a former one. */
-function followCredentials(base: ComponentBase, link: PeerLink, identity: Identity) {
+function followCredentials(base: ComponentBase, link: PeerConnection, identity: Identity) {
   let told: FeedInfo | undefined;
   let former: string | undefined;
   const controller = new Controller(base, {

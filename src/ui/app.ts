@@ -9,7 +9,7 @@ import { Api } from './net/api.js';
 import { ClusterWatch } from './net/cluster-watch.js';
 import { Collection } from './net/collection.js';
 import { Discovery } from './net/discovery.js';
-import { PeerLink } from './net/peer-link.js';
+import { PeerConnection } from './net/peer-connection.js';
 import { Usage } from './net/usage.js';
 import { Dialogue } from './dialogue.js';
 import { Router } from './router.js';
@@ -22,7 +22,7 @@ const NAMESPACE = 'skein.namespace';
 
 export interface App {
   readonly clock: PageClock;
-  readonly link: PeerLink;
+  readonly link: PeerConnection;
   readonly api: Api;
   readonly router: Router;
   readonly usage: Usage;
@@ -42,7 +42,7 @@ export interface App {
 
 export function createApp(): App {
   const clock = pageClock;
-  const link = new PeerLink({ clock, fetch: (...args) => fetch(...args), origin: location.origin });
+  const link = new PeerConnection({ clock, fetch: (...args) => fetch(...args), origin: location.origin });
   const api = new Api(link, sessionStorage);
   const router = new Router((token) => api.signIn(token));
   const nowMs = signal(clock.nowMs());

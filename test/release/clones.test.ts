@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Database } from '../../scripts/chaos.d/database.js';
 import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
 import { unmountBelow } from '../../src/node/volumes/mounts.js';
-import { TAKE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_TAKEOVER_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { eventually } from '../e2e/harness/wait.js';
@@ -82,7 +82,7 @@ describe('two peers with a replicated volume', function () {
     await cluster.agent(writer).kill();
     await cluster.agent(writer).start();
     // Nothing must happen for longer than a writer may go on without renewals.
-    await sleep(TAKE_MS);
+    await sleep(VOLUME_TAKEOVER_MS);
     await eventually('the status lists the volume', WAIT_MS, async () =>
       /default\/data-database-0/.test(await status()),
     );

@@ -76,7 +76,7 @@ describe('a protected namespace', function () {
       world.killWitness();
       await clock.run(90_000);
       assert.match(world.message(a), /^the third site fails/);
-      world.startWitness();
+      world.startThirdSite();
       await world.settleAt(a);
       internet.cut('a', 'b');
       await clock.run(3_600_000);
@@ -194,7 +194,7 @@ describe('a protected namespace', function () {
       assert.deepEqual(world.running(b), []);
       await world.request(b, { to: 'Here', force: true });
       await world.until('the forced start', () => world.running(b).length === 3, 20_000);
-      world.startWitness();
+      world.startThirdSite();
       await clock.run(5_000);
       await world.powerOn(a);
       await world.settleAt(b);

@@ -1,6 +1,6 @@
 /** Clusters across sites: no full mesh, long links, lost packets. */
 import assert from 'node:assert/strict';
-import { RENEW_MS, STOP_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_RENEW_MS, VOLUME_FENCE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 import { Stage } from './stage.js';
@@ -84,7 +84,7 @@ describe('a cluster across sites', function () {
       const beganMs = clock.monotonicMs();
       await stage.create(stage.cluster.up[0]!, 'renewal');
       const tookMs = clock.monotonicMs() - beganMs;
-      assert.ok(tookMs < STOP_MS - RENEW_MS, `seed ${seed}: ${tookMs} ms`);
+      assert.ok(tookMs < VOLUME_FENCE_MS - VOLUME_RENEW_MS, `seed ${seed}: ${tookMs} ms`);
     }
   });
 

@@ -10,7 +10,7 @@ import { noMetrics } from '../../src/base/metrics.js';
 import { systemRandom, uuid } from '../../src/base/random.js';
 import type { TlsMaterial } from '../../src/base/tls.js';
 import type { Client } from '../../src/client/client.js';
-import type { LinkMesh } from '../../src/federation/links/gateways.js';
+import type { LinkMesh } from '../../src/federation/links/call-relay.js';
 import { LinkManager } from '../../src/federation/links/link-manager.js';
 import { LinkListener } from '../../src/federation/links/listener.js';
 import { keepRecords } from '../../src/federation/links/record-keeper.js';

@@ -29,7 +29,7 @@ import { PeerSearch } from '../../cluster/peer-search.js';
 import { replicaSettings } from '../replica-settings.js';
 import { witnessNetwork } from '../../cluster/witness/witness-network.js';
 import { removeDamagedStores, scrubStore } from '../../cluster/witness/scrub.js';
-import { JoinGateway } from './join-gateway.js';
+import { JoinForwarder } from './join-forwarder.js';
 import { enrolWitness } from './witness-identity.js';
 import { OnDemandRotation } from '../../rotation/on-demand.js';
 import { certificateHash } from '../../security/ca/ca-hash.js';
@@ -83,7 +83,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
     config.p2pPort,
   );
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, removed);
-  const gateway = new JoinGateway(base, mesh.peerMesh, { host: listenHostOf(config, address), port: config.apiPort });
+  const gateway = new JoinForwarder(base, mesh.peerMesh, { host: listenHostOf(config, address), port: config.apiPort });
   const rotationDeps = { ...base, mesh: mesh.peerMesh, store: replica };
   const rotation = new OnDemandRotation({
     ...rotationDeps,

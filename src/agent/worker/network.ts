@@ -5,7 +5,7 @@ import type { Cancel } from '../../base/clock.js';
 import { NodeAddresses } from '../../cluster/network/node-addresses.js';
 import { NodeServers } from '../../cluster/network/node-servers.js';
 import { WorkerDirectory } from '../../workers/peer/directory.js';
-import type { WorkerLinks } from '../../workers/peer/links.js';
+import type { WorkerChannels } from '../../workers/peer/channels.js';
 import type { PathMesh } from '../../node/network/paths/mesh.js';
 import type { Member } from '../../p2p/membership-view.js';
 import type { PeerId } from '../../p2p/transport.js';
@@ -15,7 +15,7 @@ import { createNodePaths, type NodePathsParts } from '../node-paths.js';
 
 export interface WorkerNetworkParts extends Pick<NodePathsParts, 'config' | 'listenHost' | 'address'> {
   readonly session: WorkerSession;
-  readonly links: WorkerLinks;
+  readonly links: WorkerChannels;
   readonly onPeers: (listener: () => void) => Cancel;
 }
 

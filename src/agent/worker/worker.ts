@@ -21,7 +21,7 @@ import { deferred } from '../../base/deferred.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { systemRandom } from '../../base/random.js';
 import { ClusterIpv6Setting } from '../../cluster/cluster-ipv6.js';
-import { WorkerLinks } from '../../workers/peer/links.js';
+import { WorkerChannels } from '../../workers/peer/channels.js';
 import { MachineAddress } from '../../host/machine-address.js';
 import { readMachineInstance } from '../../host/machine-instance.js';
 import { isSecondInstance, markSecondInstance, SecondInstanceError } from '../../host/second-instance.js';
@@ -85,7 +85,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   };
   const pods = () => new Set(Array.from(mirror.list(PODS.resource).objects, ({ metadata }) => metadata.uid ?? ''));
   const tokens: SavedTokens = new SavedTokens({ ...base, pods }, join(directory, 'tokens.json'));
-  const links = new WorkerLinks(workerIdOfKey(publicKeyOf(identity.joinKeyPem)), (envelope) => link.post(envelope));
+  const links = new WorkerChannels(workerIdOfKey(publicKeyOf(identity.joinKeyPem)), (envelope) => link.post(envelope));
   const session: WorkerSession = new WorkerSession(
     {
       ...base,

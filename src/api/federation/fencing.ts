@@ -20,8 +20,8 @@ export const PERMITS = 'federation.skein.dev/permits';
 export const PERMIT_REQUEST = 'federation.skein.dev/request';
 export const PERMIT_ANSWER = 'federation.skein.dev/answer';
 
-export const RENEW_MS = 5_000;
+export const SITE_RENEW_MS = 5_000;
 /** After the last renewal was sent: the home's pods are stopped. */
-export const STOP_MS = 20_000;
+export const SITE_FENCE_MS = 20_000;
 /** After the last renewal was seen: the standby may start. */
-export const TAKE_MS = 30_000;
+export const SITE_TAKEOVER_MS = 30_000;

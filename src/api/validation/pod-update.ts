@@ -48,7 +48,7 @@ function withOldMutable(spec: ReadSpec, old: ReadSpec): Record<string, unknown> 
 }
 
 type Required = NonNullable<ReadSpec['affinity']>['nodeAffinity'];
-const termsOf = (affinity: Required) =>
+const policyOf = (affinity: Required) =>
   affinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
 
 const requirementKey = ({ key, operator, values }: DeepReadonly<NodeSelectorRequirement>) =>
@@ -62,7 +62,7 @@ function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void
     errors.invalid('spec.nodeSelector', spec.nodeSelector ?? {}, text);
     break;
   }
-  const [now, before] = [termsOf(spec.affinity?.nodeAffinity), termsOf(old.affinity?.nodeAffinity)];
+  const [now, before] = [policyOf(spec.affinity?.nodeAffinity), policyOf(old.affinity?.nodeAffinity)];
   if (before.length === 0) return;
   const at = 'spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms';
   if (now.length !== before.length) {

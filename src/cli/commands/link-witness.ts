@@ -18,7 +18,7 @@ interface Flags {
   readonly remove?: string;
 }
 
-export function configureWitness(command: Command, context: CliContext): void {
+export function configureThirdSite(command: Command, context: CliContext): void {
   command
     .description('Run a witness for linked clusters in the foreground: a third site that belongs to no cluster')
     .option('--data-dir <dir>', 'Where it keeps its keys, links and leases', '/var/lib/skein-link-witness')
@@ -39,8 +39,8 @@ export function configureWitness(command: Command, context: CliContext): void {
 }
 
 async function administer({ dataDir, token, remove }: Flags, context: CliContext): Promise<void> {
-  const { administerWitness } = await import('../../agent/link-witness.js');
-  const links = await administerWitness(dataDir);
+  const { administerThirdSite } = await import('../../agent/third-site.js');
+  const links = await administerThirdSite(dataDir);
   if (remove !== undefined) {
     await links.remove(remove);
     context.stdout.write(`link "${remove}" removed\n`);
@@ -58,8 +58,8 @@ async function run({ dataDir, listenAddress: host, address, ...flags }: Flags): 
     .flatMap(({ family, internal, address: ip }) => (family === 'IPv4' && !internal ? [ip] : []));
   const hosts = address === undefined ? (host === '0.0.0.0' ? own : [host]) : [address];
   const addresses = hosts.map((one) => (one.includes(':') ? one : `${one}:${port}`));
-  const { startWitness } = await import('../../agent/link-witness.js');
-  const witness = await startWitness({ dataDir, host, port, addresses });
+  const { startThirdSite } = await import('../../agent/third-site.js');
+  const witness = await startThirdSite({ dataDir, host, port, addresses });
   await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
   await witness.stop();
 }

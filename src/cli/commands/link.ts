@@ -7,7 +7,7 @@ import { parseDuration, shortDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { refuseIfProtecting } from '../protections.js';
-import { configureWitness } from './link-witness.js';
+import { configureThirdSite } from './link-witness.js';
 
 type Grants = Pick<LinkSummary, 'offered' | 'accepted'>;
 type GrantFlags = { readonly [verb in keyof typeof GRANTS]?: readonly string[] };
@@ -84,7 +84,7 @@ export function configure(command: Command, context: CliContext): void {
       context.stdout.write(`link "${name}" removed; remove it on the other side too\n`);
     });
 
-  configureWitness(command.command('witness'), context);
+  configureThirdSite(command.command('witness'), context);
 }
 
 function withGrants(command: Command): Command {

@@ -31,7 +31,7 @@ import { revokedPeerKey } from '../../store/replication/revoked-peer.js';
 import type { ObjectStore, WriteExecutor } from '../../store/object-store.js';
 import { Aggregation } from './aggregation/aggregation.js';
 import { InProcessClient } from './client.js';
-import { createKindFollower } from './customresources/kind-follower.js';
+import { createKindObserver } from './customresources/kind-observer.js';
 import { WebhookConversions } from './customresources/webhook-conversions.js';
 import { DEFAULT_FAIRNESS, Fairness } from './fairness/fairness.js';
 import type { ApiServerDeps } from './http/server.js';
@@ -217,7 +217,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     followers: new ServiceGroup(
       'apiserver-followers',
       [
-        createKindFollower(store, registry, log),
+        createKindObserver(store, registry, log),
         new ResourceObserver('apiserver-indexes', store, indexes, log),
         webhooks.client,
         aggregation,

@@ -69,7 +69,7 @@ interface PodTerm extends Weighted<AffinityTerm> {
 
 const knownTerms = new WeakMap<PodInfo, readonly PodTerm[]>();
 
-function termsOf(info: PodInfo): readonly PodTerm[] {
+function policyOf(info: PodInfo): readonly PodTerm[] {
   const known = knownTerms.get(info);
   if (known) return known;
   const all = [
@@ -182,7 +182,7 @@ export class CarriedTerms {
           addedCost(info, trial.leftTo(terms.name), (key) => present.has(key)),
         )
       ) {
-        for (const { key } of termsOf(info)) present.add(key);
+        for (const { key } of policyOf(info)) present.add(key);
         kept.push(carrier);
         continue;
       }
@@ -201,7 +201,7 @@ export class CarriedTerms {
   private count(terms: NamespaceTerms, carrier: Carrier, by: 1 | -1): void {
     carrier.counted = by > 0;
     terms.ignored -= by;
-    for (const { key, term, weight, times } of termsOf(carrier.info)) {
+    for (const { key, term, weight, times } of policyOf(carrier.info)) {
       const all = terms.of(term);
       let carried = all.get(key);
       if (!carried) {
@@ -221,7 +221,7 @@ export class CarriedTerms {
 /** Stops counting past `most`. */
 function addedCost(info: PodInfo, most: number, isPresent: (key: string, term: AffinityTerm) => boolean): number {
   let cost = 0;
-  for (const { key, term } of termsOf(info)) {
+  for (const { key, term } of policyOf(info)) {
     if (!isPresent(key, term)) cost += term.cost;
     if (cost > most) break;
   }

@@ -8,7 +8,7 @@
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { STOP_MS } from '../../api/federation/fencing.js';
+import { SITE_FENCE_MS } from '../../api/federation/fencing.js';
 import type { Runtime } from '../../node/runtime/runtime.js';
 import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
 import type { VolumeGuard } from '../../node/volumes/replicated/guard.js';
@@ -166,9 +166,10 @@ export class NamespaceFence implements Service {
       if (!fenced.isListed) return;
       const untilMs = this.permits.untilMs(namespace) ?? -Infinity;
       if (!this.permits.hasDeadline(namespace)) fenced.deadlineMs = undefined;
-      else if (untilMs > -Infinity) fenced.deadlineMs = Math.min(untilMs, clock.monotonicMs() + STOP_MS);
+      else if (untilMs > -Infinity) fenced.deadlineMs = Math.min(untilMs, clock.monotonicMs() + SITE_FENCE_MS);
       else if (fenced.ids.size > 0) {
-        const remainingMs = () => this.guard.remainingMs(namespace).then((ms = STOP_MS) => Math.min(ms, STOP_MS));
+        const remainingMs = () =>
+          this.guard.remainingMs(namespace).then((ms = SITE_FENCE_MS) => Math.min(ms, SITE_FENCE_MS));
         fenced.deadlineMs ??= clock.monotonicMs() + (await remainingMs());
       }
       const { deadlineMs, ids } = fenced;

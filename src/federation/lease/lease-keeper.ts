@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
-import { STOP_MS } from '../../api/federation/fencing.js';
+import { SITE_FENCE_MS } from '../../api/federation/fencing.js';
 import type { Operation, Outcome, Register } from './register.js';
 import { watchSuspension } from './suspension.js';
 
@@ -76,6 +76,6 @@ export class LeaseKeeper {
     const sent = sites
       .map((site) => this.renewed.get(site))
       .map((one) => (one?.epoch === epoch && !one.wasSuspended() ? one.sentMs : -Infinity));
-    return Math.max(0, Math.max(...sent) + STOP_MS - this.clock.monotonicMs());
+    return Math.max(0, Math.max(...sent) + SITE_FENCE_MS - this.clock.monotonicMs());
   }
 }

@@ -1,7 +1,7 @@
 /**
  * A node's side of fencing (see `api/federation/fencing.ts`): asks for permits and keeps their deadlines. It stops nothing itself.
  *
- * Guarantee: a deadline is never later than {@link STOP_MS} after the cluster's last accepted renewal was sent, but for the grace of a
+ * Guarantee: a deadline is never later than {@link SITE_FENCE_MS} after the cluster's last accepted renewal was sent, but for the grace of a
  * namespace that becomes fenced while its pods run, which the home does not count on until this node has acknowledged it.
  */
 import type { Clock } from '../../base/clock.js';
@@ -17,8 +17,8 @@ import {
   PERMIT_REQUEST,
   permitLeaseName,
   PERMITS,
-  RENEW_MS,
-  STOP_MS,
+  SITE_RENEW_MS,
+  SITE_FENCE_MS,
 } from '../../api/federation/fencing.js';
 import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
@@ -100,7 +100,7 @@ export class NodePermits implements Service {
 
   /**
    * Whether running containers are killed at the deadline. If this process has no permit yet, they keep the deadline that an earlier one
-   * gave them, or get {@link STOP_MS} once if they never had one.
+   * gave them, or get {@link SITE_FENCE_MS} once if they never had one.
    */
   hasDeadline(namespace: string): boolean {
     const state = this.stateOf(namespace);
@@ -127,10 +127,10 @@ export class NodePermits implements Service {
     const holds = wants.filter((namespace) => (this.untilMs(namespace) ?? 0) > nowMs);
     const last = this.asked;
     const isSame = String([last?.request.known ?? [], '|', last?.request.wants ?? []]) === String([known, '|', wants]);
-    const everyMs = holds.length < wants.length ? RETRY_MS : RENEW_MS / 2;
+    const everyMs = holds.length < wants.length ? RETRY_MS : SITE_RENEW_MS / 2;
     if (isSame && (wants.length === 0 || nowMs - (last?.atMs ?? 0) < everyMs)) return;
     // The answer to a slow request must still find its nonce.
-    if (isSame && last && answerOf(this.ownLease())?.nonce !== last.request.nonce && nowMs - last.atMs < RENEW_MS)
+    if (isSame && last && answerOf(this.ownLease())?.nonce !== last.request.nonce && nowMs - last.atMs < SITE_RENEW_MS)
       return;
     const request = { nonce: uuid(random), known, wants, holds };
     this.asked = { request, atMs: nowMs, wasSuspended: watchSuspension(clock) };
@@ -169,7 +169,7 @@ export class NodePermits implements Service {
     for (const [namespace, leftMs] of answer.permits) {
       if (!asked.request.wants.includes(namespace) || !this.deps.isWanted(namespace)) continue;
       const isUnlimited = leftMs === UNLIMITED && !this.hasDeadline(namespace);
-      const untilMs = isUnlimited ? Infinity : asked.atMs + Math.min(leftMs, STOP_MS);
+      const untilMs = isUnlimited ? Infinity : asked.atMs + Math.min(leftMs, SITE_FENCE_MS);
       if (untilMs <= (this.untilMs(namespace) ?? -Infinity)) continue;
       this.deadlines.set(namespace, { untilMs, asked });
       this.deps.onChange(namespace);

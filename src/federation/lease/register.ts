@@ -1,7 +1,7 @@
 /**
  * The lease of an exclusive namespace, as the third site and the standby each keep it. Pure.
  *
- * A register has no clock. Every change raises `version`. Whoever wants to take it watches one version for `TAKE_MS` on its own clock,
+ * A register has no clock. Every change raises `version`. Whoever wants to take it watches one version for `SITE_TAKEOVER_MS` on its own clock,
  * and then names that version: so a restart of the site, or a peer that answers in place of another, cannot shorten the wait.
  */
 import { isRecord } from '../../base/is-record.js';

@@ -12,7 +12,7 @@ import type { TlsMaterial } from '../../base/tls.js';
 import { Administration } from './administration.js';
 import { Handlers, refuse } from './calls.js';
 import { MAX_ADDRESSES, type Description } from './description.js';
-import { Gateways, type LinkMesh } from './gateways.js';
+import { CallRelay, type LinkMesh } from './call-relay.js';
 import { chooseVersion, HANDSHAKE_MS, MAX_GREETING_BYTES, secure, SWITCHING_PROTOCOLS, verified } from './handshake.js';
 import type { Grants, Links, RequestHandler, StreamHandler } from './link.js';
 import { HELLO, LinkedCluster } from './linked-cluster.js';
@@ -48,7 +48,7 @@ export class LinkManager implements Links, Service {
   readonly administration: Administration;
   private links: LinkedCluster[] = [];
   private readonly handlers: Handlers;
-  private readonly gateways: Gateways;
+  private readonly relay: CallRelay;
   private readonly memory = new TotalMemory();
   private readonly listeners = new Set<() => void>();
   private readonly handshakes = new Set<Duplex>();
@@ -61,7 +61,7 @@ export class LinkManager implements Links, Service {
   constructor(private readonly deps: LinkManagerDeps) {
     this.clusterId = deps.clusterId;
     this.handlers = new Handlers(deps.log);
-    this.gateways = new Gateways(deps.mesh);
+    this.relay = new CallRelay(deps.mesh);
     this.administration = new Administration({ ...deps, describe: (grants) => this.describe(grants) });
     this.connectedGauge = deps.metrics.gauge('skein_link_connected', 'Whether a linked cluster answers', ['link']);
   }
@@ -71,8 +71,8 @@ export class LinkManager implements Links, Service {
     this.isRunning = true;
     this.cancels = [
       this.handlers.onRequest(HELLO, ({ link }, body) => this.hello(link, body)),
-      this.gateways.listen((envelope, stream) => this.takeRelayed(envelope, stream)),
-      this.gateways.onChange(() => {
+      this.relay.listen((envelope, stream) => this.takeRelayed(envelope, stream)),
+      this.relay.onChange(() => {
         for (const link of this.links) if (!link.isConnected()) void link.greet();
       }),
       clock.interval(HEARTBEAT_MS, () => {
@@ -190,7 +190,7 @@ export class LinkManager implements Links, Service {
 
   private describe({ offered, accepted }: Grants): Description {
     const { clusterId, kind, version, nodeName, tls, addresses } = this.deps;
-    const peers = [nodeName, ...this.gateways.peers().map(({ name }) => name)].sort();
+    const peers = [nodeName, ...this.relay.peers().map(({ name }) => name)].sort();
     const reachable = addresses().slice(0, MAX_ADDRESSES);
     return { clusterId, kind, version, ca: tls().ca, addresses: reachable, peers, offered, accepted };
   }
@@ -204,8 +204,8 @@ export class LinkManager implements Links, Service {
   private load(): void {
     if (!this.isRunning) return;
     const before = this.links;
-    const { gateways, handlers, memory, administration } = this;
-    const parts = { ...this.deps, gateways, handlers, memory, administration, onChange: () => this.changed() };
+    const { relay, handlers, memory, administration } = this;
+    const parts = { ...this.deps, relay, handlers, memory, administration, onChange: () => this.changed() };
     const wanted = linksIn(this.deps.store.cached()).map((record) => ({
       record,
       link:
@@ -228,7 +228,7 @@ export class LinkManager implements Links, Service {
 
   private changed(): void {
     if (!this.isRunning) return;
-    this.gateways.announce(this.links.filter(({ sessions }) => !sessions.isEmpty).map(({ clusterId }) => clusterId));
+    this.relay.announce(this.links.filter(({ sessions }) => !sessions.isEmpty).map(({ clusterId }) => clusterId));
     const state = this.links.flatMap((link) => [link.record, link.heard, link.isConnected(), link.isUnlinked]);
     if (state.length === this.told.length && state.every((item, i) => item === this.told[i])) return;
     this.told = state;

@@ -10,7 +10,7 @@ import type { TlsMaterial } from '../../base/tls.js';
 import type { Administration } from './administration.js';
 import { MAX_HEADER_BYTES, parseHeader, refuse, type CallHeader, type Handlers } from './calls.js';
 import { parseDescription, updatedDescription, type Description } from './description.js';
-import type { Gateways } from './gateways.js';
+import type { CallRelay } from './call-relay.js';
 import { MAX_CALL_BYTES, type CallOptions, type Grants, type Link } from './link.js';
 import { LinkMemory, type TotalMemory } from './memory.js';
 import { checkReply, encodeMessage, plainText, readMessage, splice, type Message } from './messages.js';
@@ -34,7 +34,7 @@ export interface LinkedClusterDeps {
   readonly clusterId: string;
   readonly nodeName: string;
   readonly tls: () => TlsMaterial;
-  readonly gateways: Gateways;
+  readonly relay: CallRelay;
   readonly handlers: Handlers;
   readonly memory: TotalMemory;
   readonly administration: Pick<Administration, 'update'>;
@@ -74,7 +74,7 @@ export class LinkedCluster implements Link {
       memory: this.memory,
       onUnlinked: () => this.notice.heard(),
       record: () => this.record,
-      hasGateway: () => deps.gateways.to(this.clusterId).length > 0,
+      hasGateway: () => deps.relay.to(this.clusterId).length > 0,
       onStream: (stream) => void this.receive(stream),
       onHeard: () => this.contact(),
       onChange: () => {
@@ -235,16 +235,16 @@ export class LinkedCluster implements Link {
   /** Ways to open a stream that already carries the header: this peer's own connections, then those of other peers. */
   private routes(header: Partial<CallHeader>): (() => Promise<Duplex | undefined>)[] {
     if (this.isStopped) return [];
-    const { gateways } = this.deps;
+    const { relay } = this.deps;
     const { clusterId } = this;
     const direct = this.sessions.ranked(header.to).map((multiplexer) => () => {
       const stream = multiplexer.open();
       stream?.write(encodeMessage(header));
       return Promise.resolve(stream);
     });
-    const relayed = gateways
+    const relayed = relay
       .to(clusterId)
-      .map((peer) => async () => this.track(await gateways.open(peer, { clusterId, direction: 'out', header })));
+      .map((peer) => async () => this.track(await relay.open(peer, { clusterId, direction: 'out', header })));
     return [...direct.slice(0, MAX_ROUTES), ...relayed.slice(0, MAX_ROUTES)];
   }
 
@@ -296,14 +296,14 @@ export class LinkedCluster implements Link {
 
   /** A call that arrived on a connection of this peer. Never rejects. */
   private async receive(stream: Duplex): Promise<void> {
-    const { gateways, nodeName } = this.deps;
+    const { relay, nodeName } = this.deps;
     try {
       await this.withMessage(stream, MAX_HEADER_BYTES, async (arrival) => {
         const header = parseHeader(await arrival);
         if (header.to === undefined || header.to === nodeName) return this.serve(header, stream);
-        const peer = gateways.peers().find(({ name }) => name === header.to);
+        const peer = relay.peers().find(({ name }) => name === header.to);
         if (!peer) throw serviceUnavailable(`the peer ${header.to} is not reachable in its cluster`);
-        splice(stream, await gateways.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
+        splice(stream, await relay.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
       });
     } catch (error) {
       if (error instanceof ApiError) refuse(stream, error);

@@ -3,7 +3,7 @@
  * one that does not answer delays no other.
  */
 import { errorText } from '../../base/log.js';
-import { RENEW_MS, STOP_MS } from '../../api/federation/fencing.js';
+import { SITE_RENEW_MS, SITE_FENCE_MS } from '../../api/federation/fencing.js';
 import { roleOf, type MoveRequest } from '../../api/federation/protection.js';
 import { CALL_TIMEOUT_MS, callRegister } from '../lease/lease-calls.js';
 import { LeaseKeeper, type Site } from '../lease/lease-keeper.js';
@@ -84,7 +84,7 @@ export class Contacts {
   permit(isHeld: boolean): number | undefined {
     const { phase, epoch, forced, witnessId } = this.context.state;
     if (phase !== 'Starting' && phase !== 'Active' && phase !== 'Stopping') return undefined;
-    if (witnessId !== undefined) return forced ? STOP_MS : this.keeper.leftMs(epoch) || undefined;
+    if (witnessId !== undefined) return forced ? SITE_FENCE_MS : this.keeper.leftMs(epoch) || undefined;
     if (isHeld) this.confirmedEpoch = epoch;
     return forced || this.confirmedEpoch === epoch ? UNLIMITED : undefined;
   }
@@ -172,7 +172,9 @@ export class Contacts {
   private intervalAt(site: Site): number {
     const { phase, epoch } = this.context.state;
     if (roleOf(phase) === 'Standby') return WATCH_MS;
-    return site === 'own' || this.keeper.leftMs(epoch, [site]) > STOP_MS - RENEW_MS - TICK_MS ? RENEW_MS : TICK_MS;
+    return site === 'own' || this.keeper.leftMs(epoch, [site]) > SITE_FENCE_MS - SITE_RENEW_MS - TICK_MS
+      ? SITE_RENEW_MS
+      : TICK_MS;
   }
 
   private async visit(site: Site): Promise<void> {

@@ -14,7 +14,7 @@
  *
  * Being the home does not let exclusive pods run: they also need permits, which rest on renewals of the lease.
  */
-import { TAKE_MS } from '../../api/federation/fencing.js';
+import { SITE_TAKEOVER_MS } from '../../api/federation/fencing.js';
 import { roleOf, type MoveRequest } from '../../api/federation/protection.js';
 import type { Watched } from '../lease/lease-keeper.js';
 import { areArmed, outranks, type Operation } from '../lease/register.js';
@@ -174,7 +174,7 @@ function asStandby(facts: Facts): Step {
     return state.witnessId === undefined ? forced(next) : takeByCommand(facts, forced);
   }
   if (state.mode === 'Available') {
-    return facts.silentMs < TAKE_MS ? STAY : (heldBack(facts, facts.silentMs) ?? start(next, 'FailedOver'));
+    return facts.silentMs < SITE_TAKEOVER_MS ? STAY : (heldBack(facts, facts.silentMs) ?? start(next, 'FailedOver'));
   }
   const { third, own } = registers;
   if (!third || !own) return STAY;
@@ -182,10 +182,10 @@ function asStandby(facts: Facts): Step {
   if (claim?.holder === facts.ownId && claim.epoch > state.epoch && claim.epoch === next - 1) {
     if (own.register?.holder === facts.ownId && own.register.epoch === claim.epoch)
       return start(claim.epoch, 'FailedOver');
-    return own.idleMs < TAKE_MS ? STAY : take('own', own, claim.epoch);
+    return own.idleMs < SITE_TAKEOVER_MS ? STAY : take('own', own, claim.epoch);
   }
   const idleMs = Math.min(third.idleMs, own.idleMs);
-  if (idleMs < TAKE_MS) return STAY;
+  if (idleMs < SITE_TAKEOVER_MS) return STAY;
   if (!areArmed([third.register, own.register], state.peerId, state.epoch)) {
     return { type: 'stay', held: 'the home is silent, but it has not confirmed that all its nodes enforce the lease' };
   }
@@ -204,8 +204,11 @@ function takeByCommand({ ownId, state, peer, registers }: Facts, start: (epoch: 
     ...sites.map(({ register }) => (register?.epoch ?? 0) + (register?.holder === ownId ? 0 : 1)),
   );
   const open = sites.filter(({ register }) => register?.holder !== ownId || register.epoch !== epoch);
-  if (open.some(({ idleMs }) => idleMs < TAKE_MS))
-    return { type: 'stay', held: `the home's lease has not expired: it was renewed in the last ${TAKE_MS / 1000} s` };
+  if (open.some(({ idleMs }) => idleMs < SITE_TAKEOVER_MS))
+    return {
+      type: 'stay',
+      held: `the home's lease has not expired: it was renewed in the last ${SITE_TAKEOVER_MS / 1000} s`,
+    };
   const reachable = open.find(({ site, isFailing }) => site === 'own' || !isFailing);
   return reachable ? take(reachable.site, reachable, epoch) : start(epoch);
 }

@@ -1,5 +1,5 @@
 /** The work of the phases in which a cluster is, becomes or stops being the home. Every step may be repeated, also by another peer. */
-import { TAKE_MS } from '../../api/federation/fencing.js';
+import { SITE_TAKEOVER_MS } from '../../api/federation/fencing.js';
 import { controllerOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
@@ -7,7 +7,7 @@ import type { PermitIssuer } from '../lease/permit-issuer.js';
 import { scopeOf, storedArrivals, type Context } from './context.js';
 import { isDefinition, type Arrival, type Refusal } from './objects/arrivals.js';
 import type { Pending } from './data.js';
-import { MAX_CLAIMS } from './messages.js';
+import { MAX_OFFERED_CLAIMS } from './messages.js';
 import { saveAddresses } from './objects/address-store.js';
 import { bundleOf, deleteBundles, requireSendable, saveBundle } from './objects/bundle.js';
 import { isLocal } from './objects/inventory.js';
@@ -48,7 +48,7 @@ export async function offerVolumes(context: Context, final: boolean): Promise<st
     !empty.includes(object.metadata.name ?? '') &&
     controllerOf(object)?.kind !== 'Pod' &&
     !isLocal({ kind: PERSISTENTVOLUMECLAIMS, object });
-  const claims = [...(await data.offer(scopeOf(context), items.filter(travels).slice(0, MAX_CLAIMS), final))];
+  const claims = [...(await data.offer(scopeOf(context), items.filter(travels).slice(0, MAX_OFFERED_CLAIMS), final))];
   await context.update({ claims });
   return claims.filter(([, source]) => source.type === 'copied' && source.final === undefined).map(([name]) => name);
 }
@@ -82,7 +82,7 @@ export async function permitsInUse(
   waitedMs: number,
 ): Promise<Pending> {
   const hasDeadline = state.witnessId !== undefined;
-  if (!state.fenced || (hasDeadline && waitedMs >= TAKE_MS)) return undefined;
+  if (!state.fenced || (hasDeadline && waitedMs >= SITE_TAKEOVER_MS)) return undefined;
   const nodes = await issuer.nodes();
   // A permit without a deadline is given up for its node by deleting the Node.
   const [node] = (await issuer.holders(namespace)).filter((name) => hasDeadline || nodes.includes(name));

@@ -12,7 +12,7 @@ export const REPORT_METHOD = 'protection.v1.report';
 export const OBJECTS_METHOD = 'protection.v1.objects';
 
 const MAX_OFFERS = 1_024;
-export const MAX_CLAIMS = 64;
+export const MAX_OFFERED_CLAIMS = 64;
 /** Problems and objects that a status names. */
 export const MAX_LINES = 20;
 const MAX_LINE = 400;
@@ -63,7 +63,7 @@ export const lineOf = (value: unknown): string =>
 export const linesOf = (value: unknown): string[] => listOf(value, MAX_LINES).map(lineOf);
 
 function pairsOf<T>(value: unknown, parse: (value: unknown) => T): [string, T][] {
-  return listOf(value, MAX_CLAIMS).flatMap((pair): [string, T][] => {
+  return listOf(value, MAX_OFFERED_CLAIMS).flatMap((pair): [string, T][] => {
     const [name, item] = listOf(pair, 2);
     return isName(name) ? [[name, parse(item)]] : [];
   });

@@ -5,7 +5,7 @@ import type { PermitIssuer } from '../lease/permit-issuer.js';
 import { REPORT_MS, type Contacts } from './contacts.js';
 import { scopeOf, type Context } from './context.js';
 import type { Pending } from './data.js';
-import { Follower } from './follower.js';
+import { StandbyWork } from './standby-work.js';
 import { createStored, offerVolumes, permitsInUse, promoteVolumes, saveAndRemove } from './home-work.js';
 import { refusalText } from './objects/arrivals.js';
 import { rehearse } from './readiness/rehearsal.js';
@@ -21,7 +21,7 @@ export class PhaseWork {
   private readonly beganMs: number;
   private readonly routine: Pace;
   private readonly review: Pace;
-  private readonly follower: Follower;
+  private readonly standbyWork: StandbyWork;
   private followedAttempt = 0;
   private rehearsal: { readonly key: string; readonly problems: readonly string[] } | undefined;
   private failure: unknown;
@@ -37,7 +37,7 @@ export class PhaseWork {
     this.beganMs = clock.monotonicMs();
     this.routine = new Pace(clock);
     this.review = new Pace(clock);
-    this.follower = new Follower(context);
+    this.standbyWork = new StandbyWork(context);
   }
 
   async run(): Promise<Pending> {
@@ -117,15 +117,15 @@ export class PhaseWork {
   }
 
   private async follow(): Promise<void> {
-    const { context, contacts, follower } = this;
+    const { context, contacts, standbyWork } = this;
     const { report, isCurrent, absent, attempts } = contacts;
     this.followedAttempt = attempts;
     if (!context.link?.accepted.includes(context.namespace)) return;
     await context.confirm();
-    if (absent !== undefined) return follower.abandoned();
-    if (!isCurrent || !report) return follower.keep();
-    if (!(await follower.mirror(report)) || roleOf(report.phase) !== 'Home' || report.epoch !== context.state.epoch)
+    if (absent !== undefined) return standbyWork.abandoned();
+    if (!isCurrent || !report) return standbyWork.keep();
+    if (!(await standbyWork.mirror(report)) || roleOf(report.phase) !== 'Home' || report.epoch !== context.state.epoch)
       return;
-    await follower.sync(report, REPORT_MS, this.rehearsal?.problems ?? UNCHECKED);
+    await standbyWork.sync(report, REPORT_MS, this.rehearsal?.problems ?? UNCHECKED);
   }
 }

@@ -15,7 +15,7 @@ import type { FederationEnvironment } from '../part.js';
 import { isImported, type Catalog } from './catalog.js';
 import { affinityOf, createdMsOf, merge, parseExported, type Merged, type Source, type Verdict } from './exports.js';
 import { derivedName, SERVICEEXPORTS, SERVICEIMPORTS, type Condition, type ServiceImport } from './resources.js';
-import { gatewayOf, importedSlice, ownedBy, remove, syncSlices, unlessStale } from './slices.js';
+import { proxyNodeOf, importedSlice, ownedBy, remove, syncSlices, unlessStale } from './slices.js';
 
 /** The peers of this cluster whose agents run. */
 export interface LivingPeers {
@@ -74,7 +74,7 @@ export class Importer implements Service {
     const slices = catalog.slices.byIndex('imported', namespace);
     const living = this.peers.names();
     for (const slice of slices) {
-      const gateway = gatewayOf(slice);
+      const gateway = proxyNodeOf(slice);
       if (gateway !== undefined && !living.includes(gateway)) await remove(client, ENDPOINTSLICES, slice);
     }
     for (const one of catalog.imports.byIndex('imported', namespace)) {
@@ -93,7 +93,7 @@ export class Importer implements Service {
     }
     await syncSlices(
       client,
-      slices.filter((slice) => gatewayOf(slice) === undefined),
+      slices.filter((slice) => proxyNodeOf(slice) === undefined),
       wanted,
     );
     for (const [name, verdict] of catalog.verdicts(namespace)) {
@@ -196,7 +196,7 @@ export class Importer implements Service {
       .map(({ metadata, endpoints, ports }) =>
         importedSlice(
           owner,
-          { clusterId, origin: metadata.name ?? '', isGateway: false },
+          { clusterId, origin: metadata.name ?? '', isProxied: false },
           { endpoints: endpoints ?? [], ports: ports ?? [] },
         ),
       );

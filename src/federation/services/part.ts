@@ -7,7 +7,7 @@ import { whileFollowing } from '../links/record-keeper.js';
 import type { FederationEnvironment, FederationPart } from '../part.js';
 import { Catalog } from './catalog.js';
 import { Exporter } from './exporter.js';
-import { Gateway } from './gateway.js';
+import { ImportProxy } from './import-proxy.js';
 import { Importer, type LivingPeers } from './importer.js';
 import { DEFINITIONS } from './resources.js';
 
@@ -24,7 +24,11 @@ export function servicesPart({ address, peers, hosts }: ServicesSettings): Feder
   return {
     onEveryPeer(environment) {
       const catalog = catalogOf(environment);
-      const services = [catalog, new Exporter(environment, catalog, hosts), new Gateway(environment, catalog, address)];
+      const services = [
+        catalog,
+        new Exporter(environment, catalog, hosts),
+        new ImportProxy(environment, catalog, address),
+      ];
       return new ServiceGroup('services', services, environment.log);
     },
     whileElected(environment) {

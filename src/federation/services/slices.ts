@@ -13,7 +13,7 @@ const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 const [CONTROLLER, GATEWAY] = ['imports.skein.dev', 'gateways.skein.dev'];
 
 /** The peer that a slice leads to, if it is a gateway's. */
-export const gatewayOf = ({ metadata, endpoints }: EndpointSlice): string | undefined =>
+export const proxyNodeOf = ({ metadata, endpoints }: EndpointSlice): string | undefined =>
   metadata.labels?.[MANAGED_BY] === GATEWAY ? (endpoints?.[0]?.nodeName ?? '') : undefined;
 
 export const ownedBy = ({ metadata: { name = '', uid = '' } }: ServiceImport): OwnerReference[] => [
@@ -26,8 +26,8 @@ export function importedSlice(
   {
     clusterId,
     origin,
-    isGateway,
-  }: { readonly clusterId: string; readonly origin: string; readonly isGateway: boolean },
+    isProxied,
+  }: { readonly clusterId: string; readonly origin: string; readonly isProxied: boolean },
   content: Pick<EndpointSlice, 'endpoints' | 'ports'>,
 ): EndpointSlice {
   const { name = '', namespace = '' } = owner.metadata;
@@ -36,7 +36,7 @@ export function importedSlice(
     [IMPORT_NAME_LABEL]: name,
     [SOURCE_CLUSTER_LABEL]: clusterId,
     [SERVICE_NAME_LABEL]: derivedName(name),
-    [MANAGED_BY]: isGateway ? GATEWAY : CONTROLLER,
+    [MANAGED_BY]: isProxied ? GATEWAY : CONTROLLER,
   };
   const own = `${derivedName(name)}-${digestOf(clusterId, origin).toString('hex', 0, 6)}`;
   return {

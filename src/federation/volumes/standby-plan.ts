@@ -10,7 +10,7 @@ import type { StorageClass } from '../../api/types/storage-v1.js';
 import { readParameters } from '../../node/volumes/local/provisioner.js';
 import { isVolumeName } from '../../node/volumes/pool/volume-pool.js';
 
-export const MAX_CLAIMS = 256;
+export const MAX_STANDBY_CLAIMS = 256;
 
 /** Why a copy cannot become a volume of this class. */
 export function classProblem(claim: PersistentVolumeClaim, storageClass: StorageClass | undefined): string | undefined {

@@ -8,13 +8,13 @@ import type { Node, PersistentVolumeClaim, ResourceQuota } from '../../api/types
 import type { StorageClass } from '../../api/types/storage-v1.js';
 import type { Client } from '../../client/client.js';
 import type { ClaimCopy, DataScope, FollowedClaim } from '../protection/data.js';
-import { ClaimFollower, type ClaimFollowerDeps } from './claim-follower.js';
+import { ClaimPuller, type ClaimPullerDeps } from './claim-puller.js';
 import { holderOf, volumeOfClaim } from './holders.js';
 import { sourceOf, type Source } from './messages.js';
 import type { Placement, VolumeRecords } from './records.js';
-import { chooseNode, classProblem, MAX_CLAIMS, quotaProblems, type Placed } from './standby-plan.js';
+import { chooseNode, classProblem, MAX_STANDBY_CLAIMS, quotaProblems, type Placed } from './standby-plan.js';
 
-export interface StandbyDeps extends ClaimFollowerDeps {
+export interface StandbyDeps extends ClaimPullerDeps {
   readonly client: Client;
   readonly records: VolumeRecords;
 }
@@ -26,7 +26,7 @@ const MAX_PULLS = 8;
 const LOOK_TIMEOUT_MS = 3_000;
 
 interface Followed {
-  readonly follower: ClaimFollower;
+  readonly follower: ClaimPuller;
   /** Where copies go. The recorded node keeps its copy until the first has arrived here. */
   target?: Placed | undefined;
   targetDownMs?: number | undefined;
@@ -77,7 +77,7 @@ export class Standby {
     const isNew = ({ claim }: FollowedClaim) => Number(!ownValue(copies, nameOf(claim)));
     const ordered = wanted.toSorted((a, b) => isNew(a) - isNew(b));
     const usable = ordered
-      .slice(0, MAX_CLAIMS)
+      .slice(0, MAX_STANDBY_CLAIMS)
       .flatMap(({ claim }) => (classProblem(claim, classOf(claim)) ? [] : [claim]));
     const others = live.items.filter((claim) => !names.has(nameOf(claim)));
     const overQuota = quotaProblems(usable, others, quotas.items);
@@ -86,8 +86,8 @@ export class Standby {
     const pulls = new Map<string, () => void>();
     for (const [index, { claim, source: said }] of ordered.entries()) {
       const name = nameOf(claim);
-      if (index >= MAX_CLAIMS) {
-        states.set(name, { problem: `the namespace has more than ${MAX_CLAIMS} copied claims` });
+      if (index >= MAX_STANDBY_CLAIMS) {
+        states.set(name, { problem: `the namespace has more than ${MAX_STANDBY_CLAIMS} copied claims` });
         continue;
       }
       const storageClass = classOf(claim);
@@ -120,7 +120,7 @@ export class Standby {
 
   private followed(claim: string): Followed {
     const followed = this.claims.get(claim) ?? {
-      follower: new ClaimFollower(this.deps, { namespace: this.namespace, claim }),
+      follower: new ClaimPuller(this.deps, { namespace: this.namespace, claim }),
     };
     this.claims.set(claim, followed);
     return followed;

@@ -24,11 +24,11 @@ import {
   announce,
   probeAddress,
   deleteAddressCommand,
-  linkOf,
+  interfaceStateOf,
   showLinkCommand,
   PROGRAMS,
   addAddressCommand,
-} from './link.js';
+} from './neighbours.js';
 
 export interface AddressHolderDeps {
   readonly client: Client;
@@ -137,7 +137,7 @@ export class AddressHolder implements Service {
     if (lines.length > 0) {
       const devices = new Set([...this.held.values()].map(({ device }) => device));
       const { stdout } = await this.batch([...lines, ...[...devices].map(showLinkCommand)]);
-      const lost = [...this.held].filter(([, { device }]) => !linkOf(stdout, device).pluggedIn);
+      const lost = [...this.held].filter(([, { device }]) => !interfaceStateOf(stdout, device).pluggedIn);
       for (const [ip] of lost) this.held.delete(ip);
       if (lost.length > 0) await this.batch(lost.map(([ip, { device }]) => deleteAddressCommand(ip, device)));
     }
@@ -158,7 +158,8 @@ export class AddressHolder implements Service {
   private async take(ip: IpAddress): Promise<void> {
     const { clock, command, log } = this.deps;
     const device = await this.device();
-    if (!linkOf(await runOrThrow(command, 'ip', showLinkCommand(device).split(' ')), device).pluggedIn) return;
+    if (!interfaceStateOf(await runOrThrow(command, 'ip', showLinkCommand(device).split(' ')), device).pluggedIn)
+      return;
     const until = clock.monotonicMs() + IMPATIENT_MS;
     for (;;) {
       const other = await probeAddress(command, ip, device, true);
@@ -184,7 +185,7 @@ export class AddressHolder implements Service {
     const other = await probeAddress(this.deps.command, ip, held.device);
     if (other !== undefined) {
       const link = await runOrThrow(this.deps.command, 'ip', showLinkCommand(held.device).split(' '));
-      const own = linkOf(link, held.device).address;
+      const own = interfaceStateOf(link, held.device).address;
       this.deps.log.warn('address conflict: another machine also answers ARP or NDP for it', {
         ip,
         other,

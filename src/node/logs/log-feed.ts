@@ -10,7 +10,7 @@ export interface MergedLine {
   readonly text: string;
 }
 
-export interface Follower {
+export interface LogReader {
   wants(pod: LoggedPod, container: string): boolean;
   take(lines: readonly MergedLine[]): void;
 }
@@ -19,7 +19,7 @@ export const sourceOf = ({ namespace, name }: LoggedPod, container: string): str
   `${namespace}/${name}/${container}`;
 
 export class LogFeed {
-  private readonly followers = new Set<Follower>();
+  private readonly followers = new Set<LogReader>();
 
   /** What is to be told of the lines of one run of a container. */
   source(pod: LoggedPod, container: string): (lines: readonly LogLine[]) => void {
@@ -35,7 +35,7 @@ export class LogFeed {
   }
 
   /** Until the returned function is called. */
-  follow(follower: Follower): () => void {
+  follow(follower: LogReader): () => void {
     this.followers.add(follower);
     return () => this.followers.delete(follower);
   }

@@ -10,7 +10,7 @@ import { parseIp } from '../../base/ipv4.js';
 import { formatIp6 } from '../../base/ipv6.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { addAddress, addDefaultRoute, addNeighbour, addVeth, setHairpin, setUp, showLink } from './netlink/messages.js';
-import type { Namespace, Netlink } from './netlink/relay.js';
+import type { Namespace, Netlink } from './netlink/program.js';
 
 export interface Attachment {
   readonly bridge: string;

@@ -105,7 +105,7 @@ export interface ObservedRoute {
   readonly table?: string | undefined;
 }
 
-export interface ObservedLink {
+export interface ObservedInterface {
   readonly name: string;
   readonly up: boolean;
   readonly mtu: number;
@@ -118,7 +118,7 @@ export interface ObservedLink {
 
 /** The kernel's state as far as it concerns us. */
 export interface Observed {
-  readonly links: readonly ObservedLink[];
+  readonly links: readonly ObservedInterface[];
   /** Only routes of {@link ROUTE_PROTOCOL}. */
   readonly routes: readonly ObservedRoute[];
   /** Permanent neighbours on the VXLAN device: address to MAC. */

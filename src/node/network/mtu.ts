@@ -1,5 +1,5 @@
 /** The MTUs of this node's devices. Pure. */
-import { IPV6_MIN_MTU, VXLAN_OVERHEAD_BYTES, type NetworkSettings, type ObservedLink } from './model.js';
+import { IPV6_MIN_MTU, VXLAN_OVERHEAD_BYTES, type NetworkSettings, type ObservedInterface } from './model.js';
 
 /** Over IPv6: 40 + 8 + 32. */
 const WIREGUARD_OVERHEAD_BYTES = 80;
@@ -14,7 +14,7 @@ export interface Mtus {
 }
 
 /** Linux turns IPv6 off on a device below 1280 bytes. With IPv6, pods and VXLAN stay at that size and the outer packets are fragmented. */
-export function mtusOf(settings: NetworkSettings, uplink: ObservedLink | undefined, withIpv6: boolean): Mtus {
+export function mtusOf(settings: NetworkSettings, uplink: ObservedInterface | undefined, withIpv6: boolean): Mtus {
   const link = uplink?.mtu ?? INTERNET_MTU;
   const least = withIpv6 ? IPV6_MIN_MTU : 0;
   const inVxlan = Math.max(least, link - VXLAN_OVERHEAD_BYTES);

@@ -23,7 +23,7 @@ import { loadIdentity, saveIdentity, type Identity } from './identity.js';
 import { AddressPool } from './ipam.js';
 import type { KernelEvents } from './kernel-events.js';
 import type { NetworkSettings, Peer, RouteMode } from './model.js';
-import type { Netlink } from './netlink/relay.js';
+import type { Netlink } from './netlink/program.js';
 import type { PathManager, PathSupport } from './paths/manager.js';
 import type { PathStatus, PathView } from './paths/status.js';
 import { internalIp, ipv6CidrOf, isForeign, isRoutedAlike, peerOf } from './peers.js';

@@ -19,7 +19,7 @@ import {
   observedValue,
   type NetworkSettings,
   type Observed,
-  type ObservedLink,
+  type ObservedInterface,
   type Peer,
   type Route,
   type Routed,
@@ -52,12 +52,12 @@ interface Steps {
 }
 
 /** The device that holds `address`, with the network it is on. */
-export function uplinkOf(links: readonly ObservedLink[], address: string): ObservedLink | undefined {
+export function uplinkOf(links: readonly ObservedInterface[], address: string): ObservedInterface | undefined {
   return links.find((link) => link.addresses.some((entry) => entry.split('/')[0] === address));
 }
 
 /** True when `address` is in a network of one of this machine's own devices. */
-export function isOnLink(settings: NetworkSettings, links: readonly ObservedLink[], address: string): boolean {
+export function isOnLink(settings: NetworkSettings, links: readonly ObservedInterface[], address: string): boolean {
   const ip = parseIp(address);
   if (ip === undefined) return false;
   return links
@@ -138,7 +138,7 @@ export function planNetwork(
 }
 
 /** A string says why there is none. */
-function routeByAddress(settings: NetworkSettings, links: readonly ObservedLink[], peer: Peer): Route | string {
+function routeByAddress(settings: NetworkSettings, links: readonly ObservedInterface[], peer: Peer): Route | string {
   const { mode } = settings;
   if (mode === 'wireguard') return "there is no tunnel to it and the mode is 'wireguard'";
   if (mode !== 'vxlan' && isOnLink(settings, links, peer.address)) return { carrier: 'direct' };

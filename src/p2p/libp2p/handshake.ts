@@ -10,7 +10,7 @@ import { hostPortOf } from './address.js';
 import type { Admission } from './admission.js';
 import { frame } from './frames.js';
 import type { Instances, SaidInstance } from './instances.js';
-import { readFrames } from './link.js';
+import { readFrames } from './admitted-connection.js';
 import { Refusals, type Refusal } from './refusals.js';
 
 export const HELLO_PROTOCOL = '/skein/hello/1';

@@ -25,7 +25,7 @@ import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
 import { peerIdOf, type MeshSecret } from './identity.js';
 import { INSTANCE_CHANNEL, Instances, type SaidInstance } from './instances.js';
 import { MdnsDiscovery } from './mdns-discovery.js';
-import { CHANNEL_PROTOCOL, Link, readChannel } from './link.js';
+import { CHANNEL_PROTOCOL, AdmittedConnection, readChannel } from './admitted-connection.js';
 import { createNode, type Node } from './node.js';
 import { abortConnection, HELLO_PROTOCOL, Handshake } from './handshake.js';
 import type { Refusal } from './refusals.js';
@@ -52,7 +52,7 @@ export class Libp2pTransport implements Transport {
   private addresses: readonly string[];
   private node: Node | undefined;
   private secrets: readonly [active: MeshSecret, next?: MeshSecret | undefined];
-  private readonly links = new Map<PeerId, Link>();
+  private readonly links = new Map<PeerId, AdmittedConnection>();
   private readonly listeners = new Set<TransportEvents>();
   private readonly channels = new Map<string, (from: PeerId, message: Uint8Array) => void>();
   private readonly streams = new ByteStreams();
@@ -308,7 +308,7 @@ export class Libp2pTransport implements Transport {
       abortConnection(present.connection, new Error('replaced by a newer connection'));
       this.drop(present, true);
     }
-    const link = new Link(peer, connection, path, this.deps.clock, this.linkOptions(), (error) => {
+    const link = new AdmittedConnection(peer, connection, path, this.deps.clock, this.linkOptions(), (error) => {
       this.deps.log.warn('closing a connection whose stream broke', { peer: peer.id, error: errorText(error) });
       abortConnection(connection, new Error('a stream broke', { cause: error }));
     });
@@ -324,7 +324,7 @@ export class Libp2pTransport implements Transport {
   }
 
   /** True when the new connection takes the place of the present one. Both sides come to the same answer. */
-  private preferred(present: Link, connection: Connection): boolean {
+  private preferred(present: AdmittedConnection, connection: Connection): boolean {
     if (present.connection.status !== 'open') return true;
     if (this.deps.clock.monotonicMs() - present.sinceMs > SIMULTANEOUS_MS) return true;
     const isDirect = relayOf(connection) === undefined;
@@ -383,7 +383,7 @@ export class Libp2pTransport implements Transport {
   }
 
   /** Forgets a connection, tells so, and starts to look for the peer again. */
-  private drop(link: Link, replaced = false): void {
+  private drop(link: AdmittedConnection, replaced = false): void {
     const { peer } = link;
     if (this.links.get(peer.id) !== link) return;
     this.links.delete(peer.id);

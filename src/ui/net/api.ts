@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import { LOGIN_TOKEN_PATH, type GrantedTokens } from '../../api/authentication/login.js';
 import { parseJson, stringifyJson } from '../../base/json.js';
-import type { PeerLink } from './peer-link.js';
+import type { PeerConnection } from './peer-connection.js';
 
 /** What a `Status` of the API says. */
 export class ApiFailure extends Error {
@@ -48,7 +48,7 @@ export class Api {
   private renewal: Promise<string | undefined> | undefined;
 
   constructor(
-    readonly link: PeerLink,
+    readonly link: PeerConnection,
     private readonly storage: Keep,
   ) {
     this.token.value = storage.getItem(TOKEN) ?? undefined;

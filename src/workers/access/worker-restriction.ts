@@ -6,7 +6,7 @@ import { asksForProvider, CLOUD_PROVIDER, INTERNAL_IPS } from '../../api/cloud-n
 import { forbidden } from '../../api/errors.js';
 import { FENCING_NAMESPACE, PERMIT_REQUEST, permitLeaseName, PERMITS } from '../../api/federation/fencing.js';
 import { KUBELET_LABEL } from '../../api/node-kinds.js';
-import { LINK_ANNOTATION, LINK_NETWORKS_ANNOTATION } from '../../api/node-links.js';
+import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION } from '../../api/node-lans.js';
 import type { KubeObject } from '../../api/object.js';
 import {
   ANNOTATION,
@@ -86,8 +86,8 @@ const SKEIN_KEY = /^(?:[^/]*\.)?skein\.dev\//;
 const OWN_ANNOTATIONS = new Set([
   MESH_ANNOTATION,
   CA_ANNOTATION,
-  LINK_ANNOTATION,
-  LINK_NETWORKS_ANNOTATION,
+  LAN_ANNOTATION,
+  LAN_NETWORKS_ANNOTATION,
   CLOUD_PROVIDER,
   INTERNAL_IPS,
 ]);

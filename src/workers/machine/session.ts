@@ -16,7 +16,7 @@ import { Heartbeat } from './heartbeat.js';
 import { issuerHashOf, type WorkerIdentity } from './identity.js';
 import { claimIn, InstanceClaim } from './instance-claim.js';
 import { Mirror } from './mirror.js';
-import { PeerLink } from './peer-link.js';
+import { PeerConnection } from './peer-connection.js';
 import { WorkerClient, type WorkerClientDeps } from './worker-client.js';
 
 export interface SessionDeps extends ControllerDeps, Pick<WorkerClientDeps, 'tokens'> {
@@ -32,7 +32,7 @@ export interface SessionDeps extends ControllerDeps, Pick<WorkerClientDeps, 'tok
 
 export class WorkerSession {
   readonly mirror: Mirror;
-  readonly link: PeerLink;
+  readonly link: PeerConnection;
   readonly client: WorkerClient;
   readonly credentials: WorkerCredentials;
   /** In the order to start them. */
@@ -55,7 +55,7 @@ export class WorkerSession {
       { ...deps, connection: () => link.client('requests').connection },
       identity,
     );
-    const link: PeerLink = new PeerLink({
+    const link: PeerConnection = new PeerConnection({
       ...deps,
       tls: () => credentials.clientTls,
       servers: () => [...credentials.identity.servers, ...identity.joinedAt],

@@ -4,7 +4,7 @@ import type { Cancel, Clock } from '../../base/clock.js';
 import type { PathMesh } from '../../node/network/paths/mesh.js';
 import type { PeerMesh } from '../../p2p/peer-mesh.js';
 import type { WorkerDirectory, WorkerMember } from './directory.js';
-import { WorkerLinks } from './links.js';
+import { WorkerChannels } from './channels.js';
 
 const CHANNEL = 'worker-message';
 /** For so long after a message of a worker came through a peer, messages to it go only there. */
@@ -19,11 +19,11 @@ export interface SwitchboardDeps {
 }
 
 export class Switchboard {
-  private readonly links: WorkerLinks;
+  private readonly channels: WorkerChannels;
   private readonly routes = new WeakMap<WorkerMember, { readonly peer: string; readonly atMs: number }>();
 
   constructor(private readonly deps: SwitchboardDeps) {
-    this.links = new WorkerLinks(deps.peerMesh.selfId, (envelope) => this.forward(envelope));
+    this.channels = new WorkerChannels(deps.peerMesh.selfId, (envelope) => this.forward(envelope));
   }
 
   listen(): Cancel {
@@ -35,7 +35,7 @@ export class Switchboard {
       if (!sender && envelope.from !== peer) return;
       if (sender) this.routes.set(sender, { peer, atMs: clock.monotonicMs() });
       if (receiver) deliver(receiver, envelope);
-      else if (sender && envelope.to === peerMesh.selfId) this.links.receive(envelope);
+      else if (sender && envelope.to === peerMesh.selfId) this.channels.receive(envelope);
     });
   }
 
@@ -45,7 +45,7 @@ export class Switchboard {
     const send = (peer: string) => peerMesh.send(peer, CHANNEL, Buffer.from(JSON.stringify(envelope)));
     const receiver = workers.withId(envelope.to);
     if (envelope.to === peerMesh.selfId) {
-      this.links.receive(envelope);
+      this.channels.receive(envelope);
       return true;
     }
     const peers = () => peerMesh.peers().filter(({ witness, connection }) => !witness && connection);
@@ -59,8 +59,8 @@ export class Switchboard {
   /** For this peer's pod network. */
   get mesh(): PathMesh {
     const { peerMesh, workers } = this.deps;
-    const { links } = this;
-    const wayTo = (id: string) => (workers.withId(id) ? links : peerMesh);
+    const { channels } = this;
+    const wayTo = (id: string) => (workers.withId(id) ? channels : peerMesh);
     const both =
       (...cancels: Cancel[]) =>
       () =>
@@ -72,8 +72,8 @@ export class Switchboard {
       isRemoved: (id) => peerMesh.isRemoved(id),
       send: (to, channel, message) => wayTo(to).send(to, channel, message),
       openStream: (to, protocol) => wayTo(to).openStream(to, protocol),
-      onMessage: (channel, handler) => both(peerMesh.onMessage(channel, handler), links.onMessage(channel, handler)),
-      onStream: (protocol, handler) => both(peerMesh.onStream(protocol, handler), links.onStream(protocol, handler)),
+      onMessage: (channel, handler) => both(peerMesh.onMessage(channel, handler), channels.onMessage(channel, handler)),
+      onStream: (protocol, handler) => both(peerMesh.onStream(protocol, handler), channels.onStream(protocol, handler)),
     };
   }
 }

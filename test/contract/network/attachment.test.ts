@@ -10,7 +10,7 @@ import { runOrThrow, systemCommand, type Command } from '../../../src/host/comma
 import { silentLogger } from '../../../src/base/log.js';
 import { attachSandbox, detachSandbox } from '../../../src/node/network/attachment.js';
 import { showLink } from '../../../src/node/network/netlink/messages.js';
-import { NetlinkRelay, type Netlink } from '../../../src/node/network/netlink/relay.js';
+import { NetlinkProgram, type Netlink } from '../../../src/node/network/netlink/program.js';
 
 /** A process with a network that nobody else sees. */
 async function alone(): Promise<ChildProcess & { readonly pid: number }> {
@@ -38,13 +38,13 @@ describe('a pod on the bridge', function () {
   this.timeout(20_000);
   const processes: ChildProcess[] = [];
   let directory: string;
-  let relay: NetlinkRelay;
+  let relay: NetlinkProgram;
   before(function () {
     if (process.getuid?.() !== 0) this.skip();
   });
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'skein-attach-'));
-    relay = await NetlinkRelay.open(join(directory, 'relay'), systemClock);
+    relay = await NetlinkProgram.open(join(directory, 'relay'), systemClock);
   });
   afterEach(async () => {
     for (const child of processes.splice(0)) child.kill('SIGKILL');
@@ -202,7 +202,7 @@ describe('a pod on the bridge', function () {
       const mounted = await mkdtemp(join(directory, 'noexec-'));
       await runOrThrow(systemCommand, 'mount', ['-t', 'tmpfs', '-o', 'noexec', 'none', mounted]);
       try {
-        await assert.rejects(NetlinkRelay.open(join(mounted, 'relay'), systemClock), /EACCES/);
+        await assert.rejects(NetlinkProgram.open(join(mounted, 'relay'), systemClock), /EACCES/);
       } finally {
         await runOrThrow(systemCommand, 'umount', [mounted]);
       }

@@ -104,7 +104,7 @@ export class Federation<Name extends string> {
   async open(sites?: string): Promise<void> {
     await this.lab.up(this.hostCount, ...(sites === undefined ? [] : ['--sites', sites]));
     for (const member of this.all) await member.useHosts(member.hosts);
-    if (this.options.witness) await this.startWitness();
+    if (this.options.witness) await this.startThirdSite();
     await Promise.all(this.all.map((member) => member.startAgents()));
   }
 
@@ -126,7 +126,7 @@ export class Federation<Name extends string> {
     return this.lab.commandOn(this.hostCount, commandLine(MAIN, ...words));
   }
 
-  private async startWitness(): Promise<void> {
+  private async startThirdSite(): Promise<void> {
     const log = await open(join(this.all[0]?.logDir ?? '', 'witness.log'), 'a');
     const { program, args, env } = this.witnessCommand();
     this.witness = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', log.fd, log.fd] });

@@ -7,7 +7,7 @@ import { DEFINITIONS } from '../../../src/api/customresources/status.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { InProcessClient } from '../../../src/control/apiserver/client.js';
-import { createKindFollower } from '../../../src/control/apiserver/customresources/kind-follower.js';
+import { createKindObserver } from '../../../src/control/apiserver/customresources/kind-observer.js';
 import { WebhookConversions } from '../../../src/control/apiserver/customresources/webhook-conversions.js';
 import { ObjectReads } from '../../../src/control/apiserver/reads/object-reads.js';
 import { createWriteExecutor } from '../../../src/control/apiserver/writes/executor.js';
@@ -85,7 +85,7 @@ describe('conversion webhooks', () => {
     const { chain } = createDefaultAdmission({ random: systemRandom });
     const executor = createWriteExecutor({ registry, random: systemRandom, admission: chain });
     const store = new MemoryStore({ clock: systemClock, executor });
-    await createKindFollower(store, registry, silentLogger).start();
+    await createKindObserver(store, registry, silentLogger).start();
     const conversions = new WebhookConversions({ webhooks, random: systemRandom });
     const reads = new ObjectReads({ store, clock: systemClock, conversions });
     client = new InProcessClient({ store, reads, random: systemRandom });

@@ -19,7 +19,7 @@ import { parseHostPort, tcpMultiaddr } from '../../../src/p2p/libp2p/address.js'
 import { frame } from '../../../src/p2p/libp2p/frames.js';
 import { GOSSIP_CHANNEL } from '../../../src/p2p/libp2p/gossip.js';
 import { newPeerKey } from '../../../src/p2p/libp2p/identity.js';
-import { CHANNEL_PROTOCOL } from '../../../src/p2p/libp2p/link.js';
+import { CHANNEL_PROTOCOL } from '../../../src/p2p/libp2p/admitted-connection.js';
 import { createNode } from '../../../src/p2p/libp2p/node.js';
 import { HELLO_PROTOCOL } from '../../../src/p2p/libp2p/handshake.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';

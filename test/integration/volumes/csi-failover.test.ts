@@ -22,7 +22,7 @@ import type { Pod } from '../../../src/api/types/core-v1.js';
 import type { CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
 import { attachDetachController } from '../../../src/control/controllers/attachdetach/controller.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
-import { STOP_MS } from '../../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_FENCE_MS } from '../../../src/node/volumes/replicated/lease-plan.js';
 import { waitsForFiles } from '../../contract/volumes/file-work.js';
 import { intercepted } from '../../contract/volumes/intercepted-client.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
@@ -133,7 +133,7 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     assert.equal(writer.signalCode, null);
 
     cutOff = 'a';
-    await h.clock.advance(STOP_MS + 500);
+    await h.clock.advance(VOLUME_FENCE_MS + 500);
     assert.deepEqual(await ended, [null, 'SIGKILL']);
     assert.deepEqual(places(), ['a', 'a']);
     // Both share this kernel: it would take the other's mounts for its own.

@@ -206,7 +206,7 @@ export class History {
     this.note('all is repaired');
     stage.internet.heal();
     stage.internet.grants.clear();
-    stage.startWitness();
+    stage.startThirdSite();
     for (const site of stage.sites) await site.powerOn();
   }
 

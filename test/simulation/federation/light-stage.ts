@@ -202,7 +202,7 @@ export class LightStage implements Stage {
     await api.create(SECRETS, object('password', { data: { password: 'c3dvcmRmaXNo' } }));
     await api.create(PERSISTENTVOLUMECLAIMS, object('data', { spec: claim }));
     await api.create(PODS, object('db', { spec: { containers: [{ name: 'c', image: 'app:1' }] } }));
-    this.startWitness();
+    this.startThirdSite();
     for (const site of this.sites) await site.powerOn();
   }
 
@@ -210,7 +210,7 @@ export class LightStage implements Stage {
     if (this.sites.every((site) => site.isRunning())) this.twiceAtMs ??= this.clock.monotonicMs();
   }
 
-  startWitness(): void {
+  startThirdSite(): void {
     if (this.witness) return;
     this.witness = this.clock.skewed();
     serveRegisters(new SimLinks(this.internet, WITNESS, WITNESS, this.witness), this.registers);

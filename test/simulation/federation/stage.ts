@@ -30,6 +30,6 @@ export interface Stage {
   readonly written: readonly number[];
   /** When the namespace first ran in both clusters. A history clears it after an overlap that an administrator forced. */
   twiceAtMs: number | undefined;
-  startWitness(): void;
+  startThirdSite(): void;
   killWitness(): void;
 }

@@ -57,6 +57,6 @@ export const wholeStage = (world: World): Stage => ({
   set twiceAtMs(ms) {
     world.twiceAtMs = ms;
   },
-  startWitness: () => world.startWitness(),
+  startThirdSite: () => world.startThirdSite(),
   killWitness: () => world.killWitness(),
 });

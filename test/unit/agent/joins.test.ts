@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { Joins } from '../../../src/agent/joins.js';
-import { JoinGateway } from '../../../src/agent/witness/join-gateway.js';
+import { JoinForwarder } from '../../../src/agent/witness/join-forwarder.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -94,7 +94,7 @@ describe('joining a peer that cannot be reached', function () {
   it('works through a witness, past an address that never answers, and offers nothing but the join there', async () => {
     const home = await startHome();
     const witness = await startMesh('witness', true);
-    const gateway = new JoinGateway(base, witness.peerMesh, { host: HOST, port: 0 });
+    const gateway = new JoinForwarder(base, witness.peerMesh, { host: HOST, port: 0 });
     await gateway.start();
     stops.push(() => gateway.stop());
     const joinPort = () => witness.peerMesh.peers().find(({ name }) => name === 'witness')?.attributes['joinPort'];

@@ -20,7 +20,7 @@ import {
   type RequestHead,
   type ToFront,
 } from './protocol.js';
-import { RelayedRequest, RelayedResponse, RelayedSocket, type FrontChannel } from './relayed-exchange.js';
+import { BridgedRequest, BridgedResponse, BridgedSocket, type FrontChannel } from './bridged-exchange.js';
 import type { ApiResponse, Connection } from '../http/messages.js';
 
 export interface FrontThreadOptions extends Omit<FrontOptions, 'exchangesBefore'> {
@@ -48,8 +48,8 @@ const EXCHANGES_OF_ONE = 2 ** 40;
 const HEAP = { maxYoungGenerationSizeMb: 16, maxOldGenerationSizeMb: 512 };
 
 interface Exchange {
-  readonly request?: RelayedRequest;
-  readonly answered: RelayedResponse | RelayedSocket;
+  readonly request?: BridgedRequest;
+  readonly answered: BridgedResponse | BridgedSocket;
 }
 
 export class FrontThread implements Front, FrontChannel {
@@ -204,15 +204,15 @@ export class FrontThread implements Front, FrontChannel {
   }
 
   private begin(exchange: number, head: RequestHead): void {
-    const request = new RelayedRequest(this, exchange, this.connections.get(head.connection) ?? {}, head);
-    const response = new RelayedResponse(this, exchange);
+    const request = new BridgedRequest(this, exchange, this.connections.get(head.connection) ?? {}, head);
+    const response = new BridgedResponse(this, exchange);
     this.exchanges.set(exchange, { request, answered: response });
     this.handlers.request(request, response);
   }
 
   private beginUpgraded(exchange: number, head: RequestHead, first: Uint8Array): void {
-    const request = new RelayedRequest(this, exchange, this.connections.get(head.connection) ?? {}, head);
-    const socket = new RelayedSocket(this, exchange);
+    const request = new BridgedRequest(this, exchange, this.connections.get(head.connection) ?? {}, head);
+    const socket = new BridgedSocket(this, exchange);
     this.exchanges.set(exchange, { answered: socket });
     this.handlers.upgrade(request, socket, bufferOf(first));
   }
@@ -221,7 +221,7 @@ export class FrontThread implements Front, FrontChannel {
     const exchange = this.exchanges.get(message[1]);
     if (!exchange) return;
     const { request, answered } = exchange;
-    const incoming = answered instanceof RelayedSocket ? answered : request;
+    const incoming = answered instanceof BridgedSocket ? answered : request;
     switch (message[0]) {
       case 'body':
         incoming?.arrived(message[2]);
@@ -245,7 +245,7 @@ export class FrontThread implements Front, FrontChannel {
 
 /** A feed's frames go to the thread once, and from there to its readers. */
 class RelayedFeed implements FanOut<ApiResponse> {
-  private readonly readers = new Set<RelayedResponse>();
+  private readonly readers = new Set<BridgedResponse>();
 
   constructor(
     private readonly front: FrontThread,
@@ -258,17 +258,17 @@ class RelayedFeed implements FanOut<ApiResponse> {
   }
 
   join(reader: ApiResponse): void {
-    if (!(reader instanceof RelayedResponse)) throw new Error('the reader is not of this front');
+    if (!(reader instanceof BridgedResponse)) throw new Error('the reader is not of this front');
     this.readers.add(reader);
     this.front.mailbox.post(['join', this.feed, reader.exchange]);
   }
 
   catchUp(reader: ApiResponse): void {
-    if (reader instanceof RelayedResponse) this.front.mailbox.post(['catchUp', this.feed, reader.exchange]);
+    if (reader instanceof BridgedResponse) this.front.mailbox.post(['catchUp', this.feed, reader.exchange]);
   }
 
   leave(reader: ApiResponse): void {
-    if (!(reader instanceof RelayedResponse) || !this.readers.delete(reader)) return;
+    if (!(reader instanceof BridgedResponse) || !this.readers.delete(reader)) return;
     this.front.mailbox.post(['leave', this.feed, reader.exchange]);
   }
 }

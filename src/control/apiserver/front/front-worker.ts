@@ -5,14 +5,14 @@ import { errorText } from '../../../base/log.js';
 import type { TlsMaterial } from '../../../base/tls.js';
 import { Listener } from '../http/listener.js';
 import { Mailbox, type FromFront, type FrontOptions, type ListenFailure, type ToFront } from './protocol.js';
-import { Relay } from './relay.js';
+import { Bridge } from './bridge.js';
 
 /** Serves until it is told to stop. Throws outside a worker thread. */
 async function run(): Promise<void> {
   if (!parentPort) throw new Error('the front runs in a thread of its own');
   const options = workerData as FrontOptions;
   const mailbox = new Mailbox<FromFront>(systemClock, parentPort);
-  const relay = new Relay(systemClock, mailbox, options);
+  const bridge = new Bridge(systemClock, mailbox, options);
   let renew: (tls: TlsMaterial) => void = () => undefined;
   const renewals = {
     onRenewal: (listener: (tls: TlsMaterial) => void) => {
@@ -24,12 +24,12 @@ async function run(): Promise<void> {
     systemClock,
     { ...options, renewals },
     {
-      request: (request, response) => relay.request(request, response),
-      upgrade: (request, socket, head) => relay.upgrade(request, socket, head),
+      request: (request, response) => bridge.request(request, response),
+      upgrade: (request, socket, head) => bridge.upgrade(request, socket, head),
     },
   );
   parentPort.on('message', (messages: readonly ToFront[]) => {
-    relay.receive(messages);
+    bridge.receive(messages);
     for (const message of messages) {
       if (message[0] === 'renew') renew(message[1]);
       else if (message[0] === 'stop') void listener.stop().then(() => mailbox.post(['stopped']));

@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { subjectOf } from '../../../security/authn/authenticator.js';
-import { RelayedRequest, RelayedResponse } from '../front/relayed-exchange.js';
+import { BridgedRequest, BridgedResponse } from '../front/bridged-exchange.js';
 import { WebSocketResponse } from './web-socket.js';
 import type { ApiRequest, ApiResponse, Connection } from './messages.js';
 
@@ -18,7 +18,7 @@ function lowerCase(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
 
 /** Nobody waits for the answer any more. */
 export function isGone(response: ApiResponse): boolean {
-  if (response instanceof RelayedResponse || response instanceof WebSocketResponse) return response.closed;
+  if (response instanceof BridgedResponse || response instanceof WebSocketResponse) return response.closed;
   if (response instanceof Http2ServerResponse) return response.stream.destroyed || response.stream.closed;
   return response instanceof ServerResponse && response.destroyed;
 }
@@ -32,7 +32,7 @@ export function sendWhole(response: ApiResponse, code: number, headers: Outgoing
     response.stream.end(body);
     return;
   }
-  if (response instanceof RelayedResponse) {
+  if (response instanceof BridgedResponse) {
     response.answer(code, headers, body);
     return;
   }
@@ -44,7 +44,7 @@ export function sendWhole(response: ApiResponse, code: number, headers: Outgoing
 export function bodyOf(response: ApiResponse): Writable {
   // The answer itself tells of a client that goes away as if all had been sent.
   if (response instanceof Http2ServerResponse) return response.stream;
-  if (response instanceof RelayedResponse || response instanceof WebSocketResponse) return response.stream();
+  if (response instanceof BridgedResponse || response instanceof WebSocketResponse) return response.stream();
   return response as ApiResponse & Writable;
 }
 
@@ -63,7 +63,7 @@ const connections = new WeakMap<object, Connection>();
 
 /** The same object for all requests of one connection. To be asked before the answer has ended. */
 export function connectionOf(request: ApiRequest): Connection {
-  if (request instanceof RelayedRequest) return request.connection;
+  if (request instanceof BridgedRequest) return request.connection;
   const key = connectionKeyOf(request);
   const known = connections.get(key);
   if (known) return known;
@@ -82,7 +82,7 @@ export function connectionOf(request: ApiRequest): Connection {
 
 /** A body follows that does not say how long it is. */
 export function hasUnsizedBody(request: ApiRequest): boolean {
-  if (request instanceof RelayedRequest) return request.unsized;
+  if (request instanceof BridgedRequest) return request.unsized;
   if (!(request instanceof Http2ServerRequest)) return request.headers['transfer-encoding'] !== undefined;
   return request.headers['content-length'] === undefined && !request.stream.endAfterHeaders;
 }
@@ -97,7 +97,7 @@ export function hasNoBody(request: ApiRequest): boolean {
 /** Lets go of a body that nobody reads, when the answer does not wait for it. */
 export function dropBody(request: ApiRequest): void {
   if (request.complete) return;
-  if (request instanceof RelayedRequest) {
+  if (request instanceof BridgedRequest) {
     request.dropRest();
     return;
   }
@@ -116,7 +116,7 @@ export function dropBody(request: ApiRequest): void {
 /** Over HTTP/1.1 the connection ends with this answer, as what follows of the request would be taken for another one. */
 export function closeAfterResponse(response: ApiResponse): void {
   if (response instanceof ServerResponse) response.shouldKeepAlive = false;
-  else if (response instanceof RelayedResponse) response.closeAfterResponse();
+  else if (response instanceof BridgedResponse) response.closeAfterResponse();
 }
 
 /**
@@ -125,7 +125,7 @@ export function closeAfterResponse(response: ApiResponse): void {
  */
 export function sendGoAway(request: ApiRequest): void {
   if (request instanceof Http2ServerRequest) request.stream.session?.close();
-  else if (request instanceof RelayedRequest) request.sendGoAway();
+  else if (request instanceof BridgedRequest) request.sendGoAway();
 }
 
 /** Pieces as they are sent, made once for all readers that get the same ones. */
@@ -166,7 +166,7 @@ export function sendPieces(response: ApiResponse, pieces: readonly Buffer[]): nu
   }
   if (!(response instanceof ServerResponse)) {
     response.write(whole.of(pieces));
-    return response instanceof RelayedResponse ? response.writableLength : 0;
+    return response instanceof BridgedResponse ? response.writableLength : 0;
   }
   const { socket } = response;
   // What `response.write` does with chunks costs several times as much, and every reader of the same events gets the same bytes.

@@ -1,6 +1,6 @@
 /** Nodes as places that traffic from outside can come to. */
 import type { Node } from '../../../api/types/core-v1.js';
-import { linkNetworksOf, linkOf, zoneOf } from '../../../api/node-links.js';
+import { lanNetworksOf, lanOf, zoneOf } from '../../../api/node-lans.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
@@ -30,7 +30,7 @@ export function stateOf(node: Node): NodeState {
     (metadata.labels?.[EXCLUDED_FROM_BALANCERS] ?? NOT_IN_CLOUD) !== NOT_IN_CLOUD ||
     isUpstreamKubelet(metadata.labels) ||
     metadata.deletionTimestamp !== undefined;
-  const [link, zone] = [linkOf(node), zoneOf(node)];
+  const [link, zone] = [lanOf(node), zoneOf(node)];
   return {
     name: metadata.name ?? '',
     address,
@@ -40,6 +40,6 @@ export function stateOf(node: Node): NodeState {
     ...(zone === undefined ? {} : { zone }),
     ...(link === undefined
       ? {}
-      : { link: { name: link, networks: linkNetworksOf(node), created: metadata.creationTimestamp ?? '' } }),
+      : { link: { name: link, networks: lanNetworksOf(node), created: metadata.creationTimestamp ?? '' } }),
   };
 }

@@ -18,7 +18,7 @@
 import { ADDRESS, POOL, SHARED } from '../../../api/load-balancer-annotations.js';
 import { keyOf } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
-import { nodesOnLink } from './links.js';
+import { nodesOnLan } from './lans.js';
 import { canonical, familyOf, firstFree, hasFamily, poolOf, type Family, type Pool } from './pools.js';
 import type { NodeState } from './nodes.js';
 
@@ -234,7 +234,7 @@ function chooseHolders(
     // Of a shared address a node with endpoints of one will do: the policy Cluster brings the rest there.
     const ready = keys.map((key) => endpoints.get(`${key} ${familyOf(ip)}`) ?? endpoints.get(key));
     const serves = ({ usable, name }: NodeState) => usable && ready.some((names) => names?.has(name));
-    const onLink = nodesOnLink(ip, poolOf(pools, ip), nodes).filter(
+    const onLink = nodesOnLan(ip, poolOf(pools, ip), nodes).filter(
       ({ usable, withoutIngresses }) =>
         usable && !(withoutIngresses && keys.some((key) => key.endsWith(GATEWAY_SUFFIX))),
     );

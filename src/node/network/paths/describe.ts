@@ -23,13 +23,13 @@ function mtuOf(remote: Remote, remotes: Remotes): number | undefined {
 }
 
 export function routeOf(remote: Remote, remotes: Remotes): Route | undefined {
-  const { current: path, terms } = remote.pair;
+  const { current: path, policy } = remote.pair;
   if (path === undefined) return undefined;
   const mtu = mtuOf(remote, remotes);
   if (!isRelay(path)) return { carrier: path, mtu };
   const relay = remotes.get(relayOf(path) ?? '');
   if (!relay) return undefined;
-  return { carrier: relayLegOf(relay) === 'direct' && !terms.strict ? 'direct' : 'wireguard', relay: relay.peer, mtu };
+  return { carrier: relayLegOf(relay) === 'direct' && !policy.strict ? 'direct' : 'wireguard', relay: relay.peer, mtu };
 }
 
 export interface Circumstances {
@@ -41,14 +41,14 @@ export interface Circumstances {
 }
 
 function reachabilityOf({ pair, says, silentTicks }: Remote): boolean | undefined {
-  if (says !== undefined && pair.terms.allowed.length === 0) return false;
+  if (says !== undefined && pair.policy.allowed.length === 0) return false;
   if (pair.works(pair.current)) return true;
   return silentTicks >= UNREACHABLE_AFTER_TICKS ? false : undefined;
 }
 
 function reasonOf(remote: Remote, reachable: boolean | undefined, around: Circumstances): string | undefined {
   const { pair, peer } = remote;
-  const { allowed, reason } = pair.terms;
+  const { allowed, reason } = pair.policy;
   const ports = [...new Set([around.port, announcementOf(remote)?.port ?? around.port])].join(' and ');
   const noUdp =
     around.tunnelProblem ??
@@ -61,7 +61,7 @@ function reasonOf(remote: Remote, reachable: boolean | undefined, around: Circum
     return `${silence}; ${reason}`;
   }
   if (pair.current === undefined) return reason;
-  if (!pair.allows(pair.current)) return pair.terms.probed ? 'the new path does not work yet' : undefined;
+  if (!pair.allows(pair.current)) return pair.policy.probed ? 'the new path does not work yet' : undefined;
   if (pair.current === 'direct' && remote.link === 'private') return undefined;
   return isRelay(pair.current) || pair.current === 'stream' ? noUdp : reason;
 }
@@ -74,7 +74,7 @@ export function statusOf(remote: Remote, remotes: Remotes, around: Circumstances
   const reason = reasonOf(remote, reachable, around);
   const rttMs = reachable && path !== undefined ? pair.rttMs(path) : undefined;
   const mtu = mtuOf(remote, remotes);
-  const isRelayedInTunnels = via !== undefined && (pair.terms.strict || remote.relayed?.encrypted !== false);
+  const isRelayedInTunnels = via !== undefined && (pair.policy.strict || remote.relayed?.encrypted !== false);
   const isClearOnLink = link !== 'none' && (path === 'direct' || path === 'vxlan');
   return {
     node: peer.name,

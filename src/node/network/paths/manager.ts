@@ -295,7 +295,7 @@ export class PathManager {
   private hasJustLeftVxlan(remote: Remote, { forwarding }: Observed): boolean {
     const { pair, peer } = remote;
     const isClear = pair.current === 'direct' || pair.current === 'vxlan';
-    if (isClear || pair.terms.strict || !forwarding.has(macOf(peer.address))) return false;
+    if (isClear || pair.policy.strict || !forwarding.has(macOf(peer.address))) return false;
     return this.deps.clock.monotonicMs() - (this.lastClearMs.get(remote) ?? -Infinity) < VXLAN_LINGER_MS;
   }
 

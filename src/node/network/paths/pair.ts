@@ -7,7 +7,7 @@
  */
 import type { Carrier } from '../model.js';
 import type { PathKind } from './status.js';
-import type { Terms } from './terms.js';
+import type { PathPolicy } from './policy.js';
 
 export type Path = Carrier | `relay:${string}`;
 
@@ -52,7 +52,7 @@ export interface TickContext {
 
 export class Pair {
   private path: Path | undefined;
-  private agreed: Terms = { allowed: [], tolerated: [], probed: false, strict: false };
+  private agreedPolicy: PathPolicy = { allowed: [], tolerated: [], probed: false, strict: false };
   private readonly health = new Map<Path, Health>();
   private ticks = 0;
   private nextRelay = 0;
@@ -70,8 +70,8 @@ export class Pair {
     return this.path;
   }
 
-  get terms(): Terms {
-    return this.agreed;
+  get policy(): PathPolicy {
+    return this.agreedPolicy;
   }
 
   /** The paths that are being probed. */
@@ -80,16 +80,16 @@ export class Pair {
   }
 
   allows(path: Path): boolean {
-    return this.agreed.allowed.includes(kindOf(path));
+    return this.agreedPolicy.allowed.includes(kindOf(path));
   }
 
-  setTerms(terms: Terms): void {
-    this.agreed = terms;
-    const usable = (path: Path) => this.allows(path) || terms.tolerated.includes(kindOf(path));
-    if (this.path === undefined || !usable(this.path)) this.path = terms.initial as Carrier | undefined;
-    for (const path of this.health.keys()) if (!terms.probed || !usable(path)) this.health.delete(path);
-    if (!terms.probed) return;
-    for (const path of [this.path, terms.allowed[0] as Carrier]) if (path !== undefined) this.healthOf(path);
+  setPolicy(policy: PathPolicy): void {
+    this.agreedPolicy = policy;
+    const usable = (path: Path) => this.allows(path) || policy.tolerated.includes(kindOf(path));
+    if (this.path === undefined || !usable(this.path)) this.path = policy.initial as Carrier | undefined;
+    for (const path of this.health.keys()) if (!policy.probed || !usable(path)) this.health.delete(path);
+    if (!policy.probed) return;
+    for (const path of [this.path, policy.allowed[0] as Carrier]) if (path !== undefined) this.healthOf(path);
   }
 
   /** The other agent has started again: its silence until now says nothing about the paths. */
@@ -100,11 +100,11 @@ export class Pair {
 
   /** Returns the paths to send a probe on. */
   tick({ relays, spacing }: TickContext): readonly Path[] {
-    if (!this.agreed.probed) return [];
+    if (!this.agreedPolicy.probed) return [];
     this.ticks++;
     const wanted = new Set<Path>(this.path === undefined ? [] : [this.path]);
     let leastMissed = Infinity;
-    for (const kind of this.agreed.allowed) {
+    for (const kind of this.agreedPolicy.allowed) {
       if (leastMissed < TRIED_AFTER[kind]) break;
       const paths = kind === 'relay' ? this.relaysToTry(relays()) : [kind];
       for (const path of paths) wanted.add(path);
@@ -133,7 +133,7 @@ export class Pair {
     health.missed = 0;
     health.rttMs = health.rttMs === undefined ? rttMs : health.rttMs + (rttMs - health.rttMs) / 4;
     if (!this.leads || path === this.path || !this.allows(path)) return;
-    const rank = (one: Path) => this.agreed.allowed.indexOf(kindOf(one));
+    const rank = (one: Path) => this.agreedPolicy.allowed.indexOf(kindOf(one));
     const inUse = this.path;
     const mustLeave = inUse === undefined || !this.allows(inUse) || this.missed(inUse) >= FAILED_AFTER;
     if (!mustLeave && !(rank(path) < rank(inUse) && health.stableTicks >= STABLE_AFTER)) return;

@@ -152,7 +152,7 @@ export class Prober {
     if (isRelay(path)) {
       const relay = this.deps.remotes.get(relayOf(path) ?? '');
       const leg = relayLegOf(relay);
-      const to = { node: remote.peer.name, strict: remote.pair.terms.strict };
+      const to = { node: remote.peer.name, strict: remote.pair.policy.strict };
       if (relay && leg) this.post(relay, leg, { ...probe, to });
     } else if (remote.key) {
       this.deps.send(remote, path, encodeProbe({ key: remote.key, sender: this.self.name, carrier: path }, probe));

@@ -6,7 +6,7 @@ import type { Announcement, Counterpart } from './mesh.js';
 import type { MtuSearch } from './mtu-search.js';
 import type { Pair } from './pair.js';
 import type { Forwarded } from './probe.js';
-import type { LinkKind } from './terms.js';
+import type { LanKind } from './policy.js';
 
 export interface Remote {
   peer: Peer;
@@ -18,7 +18,7 @@ export interface Remote {
   /** Its agent is connected and probes, so silence is the network's fault. */
   isRunning: boolean;
   observedHosts: readonly IpAddress[];
-  link: LinkKind;
+  link: LanKind;
   /** Authenticates probes. */
   key: Buffer | undefined;
   readonly pair: Pair;

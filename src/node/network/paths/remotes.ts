@@ -16,7 +16,7 @@ import { isRelay, Pair, type Path } from './pair.js';
 import { probeAddress } from './plan-probe-routes.js';
 import { announcementOf, newRemote, type Remote } from './remote.js';
 import type { SavedPath } from './saved-paths.js';
-import { termsOf, type LinkKind } from './terms.js';
+import { policyOf, type LanKind } from './policy.js';
 
 export interface RemotesDeps {
   readonly mesh: Pick<PathMesh, 'peers' | 'isRemoved'>;
@@ -41,7 +41,7 @@ export function clearPathOf(route: ObservedRoute | undefined, vxlanDevice: strin
   return route.dev === vxlanDevice ? 'vxlan' : 'direct';
 }
 
-function linkKindOf(address: IpAddress, { isOnLink, isOwn }: Surroundings): LinkKind {
+function lanKindOf(address: IpAddress, { isOnLink, isOwn }: Surroundings): LanKind {
   if (!isOnLink(address) || isOwn(address)) return 'none';
   return isPrivate(address) ? 'private' : 'public';
 }
@@ -52,7 +52,7 @@ export class Remotes {
   private byAddress = new Map<string, Remote>();
   private readonly keyedFor = new WeakMap<Remote, string | undefined>();
   /** The highest turn of any dropped pair. When a Node is deleted and registered again, its agent still ignores earlier turns. */
-  private lastTurn = 0;
+  private lastSwitchCount = 0;
 
   constructor(private readonly deps: RemotesDeps) {}
 
@@ -97,7 +97,7 @@ export class Remotes {
     this.deps.saved.delete(peer.name);
     const path = isReplaced ? undefined : (saved?.path ?? pathInKernel(peer));
     const remote = newRemote(peer, new Pair(name < peer.name, path));
-    if (remote.pair.leads) remote.pair.turn = this.lastTurn;
+    if (remote.pair.leads) remote.pair.turn = this.lastSwitchCount;
     if (saved) Object.assign(remote, { id: saved.id, says: saved.says, endpoint: saved.endpoint });
     if (saved?.mtu && path && !isRelay(path)) remote.mtus.set(path, new MtuSearch(saved.mtu, saved.mtu));
     this.byName.set(peer.name, remote);
@@ -116,7 +116,7 @@ export class Remotes {
     remote.observedHosts = (member?.observedHosts ?? [])
       .slice(0, MAX_ADDRESSES)
       .flatMap((host) => parseAddress(host) ?? []);
-    remote.link = linkKindOf(peer.address, situation.around);
+    remote.link = lanKindOf(peer.address, situation.around);
     const probeKey = announcementOf(remote)?.probeKey;
     const hasRestarted = probeKey !== this.keyedFor.get(remote);
     if (hasRestarted) {
@@ -124,7 +124,7 @@ export class Remotes {
       remote.key = probeKey && sharedSecret(this.deps.probeKeys, probeKey);
       remote.pair.otherRestarted();
     }
-    remote.pair.setTerms(termsOf(situation, { name: peer.name, says: remote.says }, remote.link));
+    remote.pair.setPolicy(policyOf(situation, { name: peer.name, says: remote.says }, remote.link));
     if (hasRestarted || hosts !== hostsOf()) this.deps.onNews(remote);
   }
 
@@ -133,7 +133,7 @@ export class Remotes {
     this.byName.delete(name);
     this.deps.saved.delete(name);
     if (!remote) return;
-    if (remote.pair.leads) this.lastTurn = Math.max(this.lastTurn, remote.pair.turn);
+    if (remote.pair.leads) this.lastSwitchCount = Math.max(this.lastSwitchCount, remote.pair.turn);
     this.deps.onGone(remote);
   }
 }

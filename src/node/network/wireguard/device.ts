@@ -4,9 +4,16 @@
  */
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { CommandError, runOrThrow, type Command } from '../../../host/command.js';
-import type { ObservedLink } from '../model.js';
+import type { ObservedInterface } from '../model.js';
 import { WG_DIRECTORY, withKeyCopy } from './key-copy.js';
-import { parseDump, planLink, planWireguard, type ObservedDevice, type TunnelKind, type WantedDevice } from './plan.js';
+import {
+  parseDump,
+  planInterface,
+  planWireguard,
+  type ObservedDevice,
+  type TunnelKind,
+  type WantedDevice,
+} from './plan.js';
 
 /** Throws for a program that was killed or timed out: taking that for a lack of WireGuard would turn encryption off. */
 async function succeeds(command: Command, program: string, ...args: string[]): Promise<boolean> {
@@ -44,11 +51,11 @@ export class WireguardDevice {
   ) {}
 
   /** Creates the device if it is not among `links`, and reads its state. */
-  async ensure(links: readonly ObservedLink[], podCIDR: IpNetwork, mtu: number): Promise<ObservedDevice> {
+  async ensure(links: readonly ObservedInterface[], podCIDR: IpNetwork, mtu: number): Promise<ObservedDevice> {
     const { command, kind, name } = this;
     const link = links.find((one) => one.name === name);
     if (!link) await this.create();
-    const lines = planLink({ kind, name, mtu }, podCIDR, link);
+    const lines = planInterface({ kind, name, mtu }, podCIDR, link);
     if (lines.length > 0) await runOrThrow(command, 'ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
     try {
       return await this.read();

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { firstAddress, hostNetwork, type IpNetwork } from '../../../base/ip-address.js';
 import { iproute, type Iproute } from '../../../host/network-languages.js';
 import { gatewayAddress } from '../cidr.js';
-import { observedValue, TUNNEL_PREFIX, type ObservedLink, type Peer } from '../model.js';
+import { observedValue, TUNNEL_PREFIX, type ObservedInterface, type Peer } from '../model.js';
 import { parseEndpoint, type Endpoint } from './endpoints.js';
 import type { PublicKey } from './keys.js';
 
@@ -105,10 +105,10 @@ export function allowedIpsOf(peers: readonly Peer[]): ReadonlyMap<string, readon
 }
 
 /** Lines of `ip -batch`. `link` is undefined for a device that was just created. */
-export function planLink(
+export function planInterface(
   { kind, name, mtu }: { readonly kind: TunnelKind; readonly name: string; readonly mtu: number },
   podCIDR: IpNetwork,
-  link: ObservedLink | undefined,
+  link: ObservedInterface | undefined,
 ): Iproute[] {
   const device = iproute.identifier(name);
   // The gateway's address is the source of what this machine sends or masquerades. With scope host, the probe address never is.

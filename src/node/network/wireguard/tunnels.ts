@@ -6,7 +6,7 @@ import type { Cancel } from '../../../base/clock.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { errorText } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
-import { isTunnelDevice, type ObservedLink, type Peer, type TunnelDevices } from '../model.js';
+import { isTunnelDevice, type ObservedInterface, type Peer, type TunnelDevices } from '../model.js';
 import type { PathMesh } from '../paths/mesh.js';
 import { announcementOf, type Remote } from '../paths/remote.js';
 import { WireguardDevice } from './device.js';
@@ -25,7 +25,7 @@ export interface TunnelInput {
   readonly remotes: readonly Remote[];
   /** The same nodes, with their routes. */
   readonly peers: readonly Peer[];
-  readonly links: readonly ObservedLink[];
+  readonly links: readonly ObservedInterface[];
   readonly podCIDR: IpNetwork;
   readonly mtu: number;
   readonly around: Surroundings;

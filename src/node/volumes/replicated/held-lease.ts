@@ -9,8 +9,8 @@ import {
   leastOf,
   lineageOf,
   releasedLease,
-  RENEW_MS,
-  STOP_MS,
+  VOLUME_RENEW_MS,
+  VOLUME_FENCE_MS,
   termOf,
   type Local,
 } from './lease-plan.js';
@@ -87,11 +87,13 @@ export class HeldLease {
 
   /** For how long writers may go on. */
   get leftMs(): number {
-    return this.isUnfenced ? Infinity : STOP_MS - (this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity));
+    return this.isUnfenced
+      ? Infinity
+      : VOLUME_FENCE_MS - (this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity));
   }
 
   get isRenewed(): boolean {
-    return this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < STOP_MS;
+    return this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < VOLUME_FENCE_MS;
   }
 
   get isValid(): boolean {
@@ -126,7 +128,7 @@ export class HeldLease {
     const { clock, log } = this.deps;
     const { volume, renewedMs } = this;
     if (renewedMs !== undefined && this.leftMs <= 0 && !this.isStopping)
-      void this.fence(`its Lease could not be renewed for ${STOP_MS / 1000} s (${this.lastFailure})`);
+      void this.fence(`its Lease could not be renewed for ${VOLUME_FENCE_MS / 1000} s (${this.lastFailure})`);
     if (!this.found && !this.checking) {
       this.checkDisk().catch((error: unknown) =>
         log.debug('failed to read a volume', { volume, error: errorText(error) }),
@@ -134,7 +136,7 @@ export class HeldLease {
     }
     // Not in the next renewal, which may be waiting for an answer that never comes.
     if (this.isUnfenced) void this.fenceIfReplaceable();
-    if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < RENEW_MS)) return;
+    if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < VOLUME_RENEW_MS)) return;
     this.isRenewing = true;
     void this.tryToRenew().finally(() => (this.isRenewing = false));
   }
@@ -273,13 +275,14 @@ export class HeldLease {
     const { clock, ensureDeadline, isSelfRemoved, onRenewed } = this.deps;
     if (!this.isUnfenced) {
       // An earlier agent may have removed the deadline, and a full disk may have cost its receipt.
-      if (this.renewedMs === undefined && hasUnfencedMark(this.lease)) await ensureDeadline(this.volume, STOP_MS);
+      if (this.renewedMs === undefined && hasUnfencedMark(this.lease))
+        await ensureDeadline(this.volume, VOLUME_FENCE_MS);
       return;
     }
     const nowMs = clock.monotonicMs();
     // The mark does not protect a removed peer, so the others count from its last renewal.
     const sinceMs = isSelfRemoved() ? (this.renewedMs ?? nowMs) : nowMs;
-    await onRenewed(this.volume, Math.max(0, STOP_MS - (nowMs - sinceMs)));
+    await onRenewed(this.volume, Math.max(0, VOLUME_FENCE_MS - (nowMs - sinceMs)));
     this.renewedMs = sinceMs;
     this.isUnfenced = false;
   }
@@ -287,7 +290,7 @@ export class HeldLease {
   private async renewed(askedMs: number): Promise<void> {
     const { clock, log, onRenewed, saveLineage } = this.deps;
     const { volume, term } = this;
-    const leftMs = this.isUnfenced ? Infinity : STOP_MS - (clock.monotonicMs() - askedMs);
+    const leftMs = this.isUnfenced ? Infinity : VOLUME_FENCE_MS - (clock.monotonicMs() - askedMs);
     // Told first: whoever writes from now on is known to be stopped.
     if (leftMs > 0) await onRenewed(volume, leftMs);
     this.renewedMs = askedMs;

@@ -6,9 +6,9 @@
  *
  * | time since the last renewal | the holder | others |
  * |---|---|---|
- * | up to {@link STOP_MS} | writes | wait |
+ * | up to {@link VOLUME_FENCE_MS} | writes | wait |
  * | from then on | has killed the containers that write | wait |
- * | from {@link TAKE_MS} on, after they saw it | – | may take the volume |
+ * | from {@link VOLUME_TAKEOVER_MS} on, after they saw it | – | may take the volume |
  *
  * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops first.
  *
@@ -22,9 +22,9 @@ import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber 
 
 export const LEASE_NAMESPACE = 'kube-system';
 const PREFIX = 'volume-';
-export const RENEW_MS = 2_000;
-export const STOP_MS = 8_000;
-export const TAKE_MS = 12_000;
+export const VOLUME_RENEW_MS = 2_000;
+export const VOLUME_FENCE_MS = 8_000;
+export const VOLUME_TAKEOVER_MS = 12_000;
 
 /** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
@@ -147,7 +147,7 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
     if (local.isDevice && !local.isLastGone) return wait(why);
     if (isUnfenced(lease) && !local.isLastRemoved)
       return wait(`${why}, and keeps it without a majority until it is back or removed (skein peer remove)`);
-    if (idleMs < TAKE_MS) return wait(why, TAKE_MS - idleMs);
+    if (idleMs < VOLUME_TAKEOVER_MS) return wait(why, VOLUME_TAKEOVER_MS - idleMs);
   }
   if (local.isShared) return AS_IT_IS;
   const newest = newestOf(local.snapshots);
@@ -163,8 +163,8 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
 function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
   if (isMissing(local)) return wait('its data is missing on this machine: the Events of its claim say what to do');
   const isHeld = Boolean(lease.spec?.holderIdentity);
-  if (isHeld && local.isOtherInstance && idleMs < TAKE_MS)
-    return wait(`an earlier boot or a clone of node ${local.node} holds it`, TAKE_MS - idleMs);
+  if (isHeld && local.isOtherInstance && idleMs < VOLUME_TAKEOVER_MS)
+    return wait(`an earlier boot or a clone of node ${local.node} holds it`, VOLUME_TAKEOVER_MS - idleMs);
   const newest = newestOf(local.snapshots);
   const isOld = isRolledBack(lease, local);
   // Once the copies were asked, an old disk may go on wherever a copy of that age could.
@@ -214,7 +214,7 @@ export function heldLease(lease: Lease, tenure: Tenure): Lease {
     spec: {
       ...lease.spec,
       holderIdentity: node,
-      leaseDurationSeconds: TAKE_MS / 1000,
+      leaseDurationSeconds: VOLUME_TAKEOVER_MS / 1000,
       renewTime,
       ...(lease.spec?.holderIdentity === node ? {} : { acquireTime: renewTime }),
       leaseTransitions: term,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { STOP_MS } from '../../../../src/api/federation/fencing.js';
+import { SITE_FENCE_MS } from '../../../../src/api/federation/fencing.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { NamespaceFence } from '../../../../src/federation/fence/namespace-fence.js';
 import type { Container } from '../../../../src/node/runtime/runtime.js';
@@ -82,7 +82,7 @@ describe('the fence of a namespace', () => {
     assert.equal(restarted.state.held?.deadlineMs, 7_000);
     const { state, clock } = await start({ running: ['c1'] });
     await clock.advance(10_000);
-    assert.equal(state.held?.deadlineMs, 1_000 + STOP_MS);
+    assert.equal(state.held?.deadlineMs, 1_000 + SITE_FENCE_MS);
   });
 
   it('passes permits on to the guard while the engine hangs', async () => {
@@ -99,7 +99,7 @@ describe('the fence of a namespace', () => {
     const unlimited = await start({ running: ['c1'] });
     unlimited.state.hasDeadline = false;
     for (const { state, clock } of [lifted, unlimited]) {
-      await clock.advance(3 * STOP_MS);
+      await clock.advance(3 * SITE_FENCE_MS);
       assert.deepEqual([state.held, [...state.running]], [undefined, ['c1']]);
     }
   });

@@ -10,7 +10,7 @@ import {
   registerKey,
   type RegisterStore,
 } from '../../../../src/federation/lease/register-store.js';
-import { FileRegisters } from '../../../../src/federation/lease/witness.js';
+import { FileRegisters } from '../../../../src/federation/lease/register-files.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 

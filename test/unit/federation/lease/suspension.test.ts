@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { FENCED, FENCING_NAMESPACE, STOP_MS } from '../../../../src/api/federation/fencing.js';
+import { FENCED, FENCING_NAMESPACE, SITE_FENCE_MS } from '../../../../src/api/federation/fencing.js';
 import { LEASES } from '../../../../src/api/resource.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
@@ -19,7 +19,7 @@ describe('a machine that was suspended, so that only its wall clock went on', ()
     await clock.step(60_000);
     assert.equal(keeper.leftMs(1), 0);
     await renew();
-    assert.equal(keeper.leftMs(1), STOP_MS);
+    assert.equal(keeper.leftMs(1), SITE_FENCE_MS);
   });
 
   it('starts no container until it has a new permit', async () => {
@@ -28,7 +28,7 @@ describe('a machine that was suspended, so that only its wall clock went on', ()
     const client = new MemoryClient(base);
     const metadata = { namespace: FENCING_NAMESPACE, name: 'protection-shop', labels: { [FENCED]: 'shop' } };
     await client.create(LEASES, { metadata });
-    const issuer = new PermitIssuer({ ...base, client }, () => STOP_MS);
+    const issuer = new PermitIssuer({ ...base, client }, () => SITE_FENCE_MS);
     const permits = new NodePermits({ ...base, client, isWanted: () => true, onChange: () => undefined }, 'node');
     const mayStart = () => permits.untilMs('shop')! > clock.monotonicMs();
     await Promise.all([issuer.start(), permits.start()]);

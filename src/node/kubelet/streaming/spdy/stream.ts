@@ -4,7 +4,7 @@ import { ownBytes } from '../../../../base/own-bytes.js';
 import type { Headers } from '../../../../base/spdy/headers.js';
 
 /** What a stream needs from its session. */
-export interface StreamLink {
+export interface StreamSession {
   /** Calls back when the socket has taken the bytes, or is closed. */
   send(data: Buffer, fin: boolean, done: () => void): void;
   /** The number of bytes that wait for this stream's reader, beyond its own buffer, has changed. */
@@ -23,7 +23,7 @@ export class SpdyStream extends Writable {
 
   constructor(
     readonly headers: Headers,
-    private readonly link: StreamLink,
+    private readonly link: StreamSession,
   ) {
     super({ autoDestroy: false });
     const release = () => {

@@ -9,7 +9,7 @@ import { Pair, TICK_MS } from '../../../../../src/node/network/paths/pair.js';
 import { decodeProbe, encodeProbe } from '../../../../../src/node/network/paths/probe.js';
 import { Prober } from '../../../../../src/node/network/paths/prober.js';
 import { newRemote, type Remote } from '../../../../../src/node/network/paths/remote.js';
-import { termsOf } from '../../../../../src/node/network/paths/terms.js';
+import { policyOf } from '../../../../../src/node/network/paths/policy.js';
 import { newKeyPair } from '../../../../../src/node/network/wireguard/keys.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
 
@@ -50,7 +50,7 @@ class World {
         const peer = { name: other, address: requireAddress('192.0.2.1'), podCIDR: requireNetwork('10.244.0.0/24') };
         const remote = { ...newRemote(peer, new Pair(name < other, undefined)), key, says: side(other).says };
         remote.link = link.includes(name) && link.includes(other) ? 'private' : 'none';
-        remote.pair.setTerms(termsOf(side(name), side(other), remote.link));
+        remote.pair.setPolicy(policyOf(side(name), side(other), remote.link));
         remotes.set(other, remote);
       }
       const send = (to: Remote, carrier: Carrier, packet: Buffer) => this.send(name, to.peer.name, carrier, packet);
@@ -86,7 +86,7 @@ class World {
   }
 
   /** The path that both ends use. */
-  agreed(a: string, b: string): string | undefined {
+  agreedPolicy(a: string, b: string): string | undefined {
     assert.equal(this.pair(a, b).current, this.pair(b, a).current, `${a} and ${b} disagree`);
     return this.pair(a, b).current;
   }
@@ -117,37 +117,37 @@ describe('the choice of a path', () => {
     world.run(30_000, () =>
       assert.deepEqual([world.pair('a', 'b').probed, world.pair('b', 'a').probed], [['direct'], ['direct']]),
     );
-    assert.equal(world.agreed('a', 'b'), 'direct');
+    assert.equal(world.agreedPolicy('a', 'b'), 'direct');
   });
 
   it('starts through a relay, takes the direct tunnel when it opens, and falls back within 3 s', () => {
     const world = new World('abh', VIA_H);
     world.run(2_000);
-    assert.equal(world.agreed('a', 'b'), 'relay:h');
+    assert.equal(world.agreedPolicy('a', 'b'), 'relay:h');
     world.open.add('ab wireguard');
     world.run(3_000);
-    assert.equal(world.agreed('a', 'b'), 'wireguard');
+    assert.equal(world.agreedPolicy('a', 'b'), 'wireguard');
     world.open.delete('ab wireguard');
     world.run(2_700);
-    assert.equal(world.agreed('a', 'b'), 'relay:h');
+    assert.equal(world.agreedPolicy('a', 'b'), 'relay:h');
   });
 
   it('finds another relay within 3 s when one dies', () => {
     const world = new World('abhi', [...VIA_H, 'ai wireguard', 'bi wireguard']);
     world.run(3_000);
-    const first = world.agreed('a', 'b');
+    const first = world.agreedPolicy('a', 'b');
     world.stopped.add(first?.slice(-1) ?? '');
     world.run(2_700);
-    assert.equal(world.agreed('a', 'b'), first === 'relay:h' ? 'relay:i' : 'relay:h');
+    assert.equal(world.agreedPolicy('a', 'b'), first === 'relay:h' ? 'relay:i' : 'relay:h');
   });
 
   it('prefers a relay to a stream', () => {
     const world = new World('abh', ['ab stream']);
     world.run(3_000);
-    assert.equal(world.agreed('a', 'b'), 'stream');
+    assert.equal(world.agreedPolicy('a', 'b'), 'stream');
     for (const one of VIA_H) world.open.add(one);
     world.run(4_000);
-    assert.equal(world.agreed('a', 'b'), 'relay:h');
+    assert.equal(world.agreedPolicy('a', 'b'), 'relay:h');
   });
 
   it('changes nothing while either agent is down, whenever it stops', () => {
@@ -156,7 +156,7 @@ describe('the choice of a path', () => {
         const world = new World('abh', [...VIA_H, 'ab wireguard', 'ab stream']);
         world.run(3_000 + offsetMs);
         world.stopped.add(name);
-        world.run(6_000, () => assert.equal(world.agreed('a', 'b'), 'wireguard'));
+        world.run(6_000, () => assert.equal(world.agreedPolicy('a', 'b'), 'wireguard'));
       }
     }
   });
@@ -167,8 +167,8 @@ describe('the choice of a path', () => {
       (modes) => new World('abh', open, { link: 'bh', modes }),
     );
     for (const world of [auto, strict]) world?.run(5_000);
-    assert.equal(auto?.agreed('a', 'b'), 'relay:h');
-    assert.equal(strict?.agreed('a', 'b'), 'wireguard');
+    assert.equal(auto?.agreedPolicy('a', 'b'), 'relay:h');
+    assert.equal(strict?.agreedPolicy('a', 'b'), 'wireguard');
   });
 
   it('keeps its path and MTU for ten minutes at 150 ± 50 ms and 2 % loss', () => {
@@ -231,7 +231,8 @@ describe('the choice of a path', () => {
           const relays = ['a', 'b', 'c', 'd'].filter((via) => leg(a, via) && leg(via, b)).map((via) => `relay:${via}`);
           const stream = last.includes(edge(a, b, 'stream')) ? ['stream'] : [];
           const best: readonly (string | undefined)[] = leg(a, b) ? [leg(a, b)] : relays.length > 0 ? relays : stream;
-          if (best.length > 0) assert.ok(best.includes(world.agreed(a, b)), `${a}${b}: ${world.agreed(a, b)}`);
+          if (best.length > 0)
+            assert.ok(best.includes(world.agreedPolicy(a, b)), `${a}${b}: ${world.agreedPolicy(a, b)}`);
         }
       }),
       { numRuns: 60 },

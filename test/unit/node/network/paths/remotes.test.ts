@@ -26,7 +26,7 @@ describe('the other nodes of the pod network', () => {
         pair.answered(path, 10);
       }
       assert.equal(pair.current, path);
-      follower.setTerms(pair.terms);
+      follower.setPolicy(pair.policy);
       follower.follow(path, pair.turn);
     };
 

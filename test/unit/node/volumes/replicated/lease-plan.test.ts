@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
 import {
   planAcquisition,
-  STOP_MS,
-  TAKE_MS,
+  VOLUME_FENCE_MS,
+  VOLUME_TAKEOVER_MS,
   type Local,
 } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import {
@@ -32,7 +32,7 @@ const plan = (...args: Parameters<typeof planAcquisition>) => {
 
 describe('who may write to a replicated volume', () => {
   it('has the holder stop well before anybody else may take it', () => {
-    assert.ok(TAKE_MS - STOP_MS >= 3_000);
+    assert.ok(VOLUME_TAKEOVER_MS - VOLUME_FENCE_MS >= 3_000);
   });
 
   it('is first the machine that made it', () => {
@@ -42,12 +42,12 @@ describe('who may write to a replicated volume', () => {
 
   it('is nobody else while the holder renews, or may still write', () => {
     assert.match(plan(heldBy('other'), local(true, '1.5'), 0), /^wait: .*exclusively attached.*node other/);
-    assert.match(plan(heldBy('other'), local(true, '1.5'), TAKE_MS - 1), /^wait/);
+    assert.match(plan(heldBy('other'), local(true, '1.5'), VOLUME_TAKEOVER_MS - 1), /^wait/);
   });
 
   it('is a machine with a copy once the holder is gone, from the newest copy and never from what it wrote before', () => {
-    assert.equal(plan(heldBy('other'), local(true, '1.5', '1.6'), TAKE_MS), 'take 1.6');
-    assert.match(plan(heldBy('other'), local(true), TAKE_MS), /^wait: this machine has no copy/);
+    assert.equal(plan(heldBy('other'), local(true, '1.5', '1.6'), VOLUME_TAKEOVER_MS), 'take 1.6');
+    assert.match(plan(heldBy('other'), local(true), VOLUME_TAKEOVER_MS), /^wait: this machine has no copy/);
   });
 
   it('goes on where it is after a restart, also one between taking and having the data', () => {
@@ -68,13 +68,16 @@ describe('who may write to a replicated volume', () => {
   it('is, of a volume that all machines reach, whoever asks once the holder has stopped, but never of a device', () => {
     const shared: Local = { ...local(true), isShared: true };
     assert.equal(plan(undefined, shared, 0), 'take as it is');
-    assert.match(plan(heldBy('other'), shared, TAKE_MS - 1), /^wait/);
-    assert.equal(plan(heldBy('other'), shared, TAKE_MS), 'take as it is');
-    assert.match(plan(heldBy('other'), { ...shared, isDevice: true }, 10 * TAKE_MS), /^wait: .*node other holds it/);
+    assert.match(plan(heldBy('other'), shared, VOLUME_TAKEOVER_MS - 1), /^wait/);
+    assert.equal(plan(heldBy('other'), shared, VOLUME_TAKEOVER_MS), 'take as it is');
+    assert.match(
+      plan(heldBy('other'), { ...shared, isDevice: true }, 10 * VOLUME_TAKEOVER_MS),
+      /^wait: .*node other holds it/,
+    );
     assert.equal(plan(heldBy(''), { ...shared, isDevice: true }, 0), 'take as it is');
     const left = { ...shared, isDevice: true, isLastGone: true };
-    assert.match(plan(heldBy('other'), left, TAKE_MS - 1), /^wait/);
-    assert.equal(plan(heldBy('other'), left, TAKE_MS), 'take as it is');
+    assert.match(plan(heldBy('other'), left, VOLUME_TAKEOVER_MS - 1), /^wait/);
+    assert.equal(plan(heldBy('other'), left, VOLUME_TAKEOVER_MS), 'take as it is');
   });
 });
 

@@ -8,10 +8,10 @@ import { Informer } from '../../../../../src/client/informer.js';
 import {
   LEASE_NAMESPACE,
   LEAST_SNAPSHOT,
-  RENEW_MS,
+  VOLUME_RENEW_MS,
   renewedAtOf,
-  STOP_MS,
-  TAKE_MS,
+  VOLUME_FENCE_MS,
+  VOLUME_TAKEOVER_MS,
 } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import type { Receipt } from '../../../../../src/node/volumes/replicated/receipts.js';
 import { WriteLeases } from '../../../../../src/node/volumes/replicated/write-leases.js';
@@ -77,9 +77,9 @@ describe('the right to write to a volume', () => {
     for (let left = ms; left >= 0; left -= 500) await clock.advance(500);
   }
   async function firstIsLost(): Promise<void> {
-    await pass(RENEW_MS);
+    await pass(VOLUME_RENEW_MS);
     await a.stop();
-    await pass(TAKE_MS);
+    await pass(VOLUME_TAKEOVER_MS);
   }
 
   beforeEach(async () => {
@@ -121,7 +121,7 @@ describe('the right to write to a volume', () => {
 
   it('gets a later term than any snapshot has', async () => {
     a.surpass('v', 5);
-    await pass(2 * RENEW_MS);
+    await pass(2 * VOLUME_RENEW_MS);
     assert.equal(a.holding().get('v'), 6);
   });
 
@@ -140,14 +140,14 @@ describe('the right to write to a volume', () => {
     await a.release('v', undefined);
     await b.acquire('v');
     a.surpass('v', 7);
-    await pass(RENEW_MS);
+    await pass(VOLUME_RENEW_MS);
     assert.equal(holder(), 'b');
   });
 
   it('goes to an outdated copy only when the Node of the lost holder is deleted', async () => {
     a.demand('v', { term: 2, count: 0 });
     await firstIsLost();
-    await Promise.all([assert.rejects(b.acquire('v'), /older than what node a has/), pass(TAKE_MS)]);
+    await Promise.all([assert.rejects(b.acquire('v'), /older than what node a has/), pass(VOLUME_TAKEOVER_MS)]);
     gone.push('a');
     await b.acquire('v');
     assert.equal(holder(), 'b');
@@ -164,14 +164,14 @@ describe('the right to write to a volume', () => {
 
   const lease = () => client.all<Lease>(LEASES)[0] as Lease;
   const refused = (one: WriteLeases, why: RegExp) =>
-    Promise.all([assert.rejects(one.acquire('v'), why), pass(TAKE_MS)]);
+    Promise.all([assert.rejects(one.acquire('v'), why), pass(VOLUME_TAKEOVER_MS)]);
 
   it('goes on without a wait after a restart of the agent, and after a reboot', async () => {
     await a.stop();
     const restarted = await machine('a', 'a', diskOfA);
     await restarted.acquire('v');
     await restarted.stop();
-    const rebooted = await machine('a', 'second boot', diskOfA, TAKE_MS);
+    const rebooted = await machine('a', 'second boot', diskOfA, VOLUME_TAKEOVER_MS);
     await rebooted.acquire('v');
     assert.deepEqual([restarted.holding().get('v'), rebooted.holding().get('v')], [2, 3]);
   });
@@ -180,7 +180,7 @@ describe('the right to write to a volume', () => {
     await a.stop();
     const rebooted = await machine('a', 'second boot');
     await assert.rejects(rebooted.release('v', undefined), /an earlier boot of node a still holds/);
-    await pass(TAKE_MS);
+    await pass(VOLUME_TAKEOVER_MS);
     await rebooted.resume('v', false);
     await rebooted.release('v', undefined);
     assert.equal(holder(), '');
@@ -188,9 +188,9 @@ describe('the right to write to a volume', () => {
 
   it('stays with the original beside a clone, also one that has the same boot id', async () => {
     const image = new Map(diskOfA);
-    await pass(RENEW_MS);
+    await pass(VOLUME_RENEW_MS);
     for (const boot of ['clone', 'a'])
-      await refused(await machine('a', boot, new Map(image), TAKE_MS), /a clone of node a/);
+      await refused(await machine('a', boot, new Map(image), VOLUME_TAKEOVER_MS), /a clone of node a/);
     assert.equal(a.holding().get('v'), 2);
   });
 
@@ -205,9 +205,9 @@ describe('the right to write to a volume', () => {
   describe('with two peers', () => {
     beforeEach(async () => {
       peers = ['a', 'b'];
-      await pass(RENEW_MS);
+      await pass(VOLUME_RENEW_MS);
       client.failNext({ verb: 'update', times: Infinity, error: serviceUnavailable('no majority') });
-      await pass(2 * TAKE_MS);
+      await pass(2 * VOLUME_TAKEOVER_MS);
     });
 
     it('lasts without a majority, also through a restart of the agent', async () => {
@@ -227,7 +227,7 @@ describe('the right to write to a volume', () => {
       peers = ['b'];
       await a.stop();
       // The other peer counts from the last renewal, however late this one learns of its removal.
-      assert.equal(deadlines.get('a'), Math.max(0, STOP_MS - (clock.nowMs() - renewedAtOf(lease()))));
+      assert.equal(deadlines.get('a'), Math.max(0, VOLUME_FENCE_MS - (clock.nowMs() - renewedAtOf(lease()))));
     });
 
     it('stops writers that outlived their agent when a restored cluster has given the volume away', async () => {
@@ -244,7 +244,7 @@ describe('the right to write to a volume', () => {
       peers = ['b'];
       await machine('a', 'a', new Map());
       await pass(0);
-      assert.equal(deadlines.get('a'), STOP_MS);
+      assert.equal(deadlines.get('a'), VOLUME_FENCE_MS);
     });
   });
 

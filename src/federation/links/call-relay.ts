@@ -24,7 +24,7 @@ export interface Envelope {
 /** Attributes are small. */
 const tagOf = (clusterId: string) => createHash('sha256').update(clusterId).digest('base64url').slice(0, 8);
 
-export class Gateways {
+export class CallRelay {
   private announced: string | undefined;
 
   /** Without a mesh this process is the only peer. */

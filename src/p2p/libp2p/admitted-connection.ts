@@ -11,13 +11,13 @@ import { frame, FrameReader, FrameWriter } from './frames.js';
 export const CHANNEL_PROTOCOL = '/skein/channel/1';
 const MAX_CHANNEL_NAME_BYTES = 256;
 
-export interface LinkOptions {
+export interface ConnectionOptions {
   readonly sendBufferBytes: number;
   readonly maxMessageBytes: number;
   readonly openTimeoutMs: number;
 }
 
-export class Link {
+export class AdmittedConnection {
   private readonly writers = new Map<string, FrameWriter>();
   private queuedBytes = 0;
   readonly sinceMs: number;
@@ -27,7 +27,7 @@ export class Link {
     readonly connection: Connection,
     readonly path: PeerPath,
     private readonly clock: Clock,
-    private readonly options: LinkOptions,
+    private readonly options: ConnectionOptions,
     private readonly onBroken: (error: unknown) => void,
   ) {
     this.sinceMs = clock.monotonicMs();

@@ -1,12 +1,12 @@
-/** Which paths two nodes may use. Pure, and symmetric: both come to the same terms from each other's announcements. */
+/** Which paths two nodes may use. Pure, and symmetric: both come to the same policy from each other's announcements. */
 import { ROUTE_MODES, type RouteMode } from '../model.js';
 import type { Announcement, Counterpart } from './mesh.js';
 import type { PathKind } from './status.js';
 
 /** Whether the other node's address is in a network of this machine, and if so whether that is a private one (RFC 1918). */
-export type LinkKind = 'private' | 'public' | 'none';
+export type LanKind = 'private' | 'public' | 'none';
 
-export interface Terms {
+export interface PathPolicy {
   /** Best first. */
   readonly allowed: readonly PathKind[];
   /** Paths that may stay in use until an allowed one is shown to work, so that a change of mode or release loses no traffic. */
@@ -25,7 +25,7 @@ export const ENCRYPTED: readonly PathKind[] = ['wireguard', 'relay', 'stream'];
 
 const saferOf = (a: RouteMode, b: RouteMode): RouteMode => (ROUTE_MODES.indexOf(a) < ROUTE_MODES.indexOf(b) ? a : b);
 
-const blocked = (reason: string, strict = false): Terms => ({
+const blocked = (reason: string, strict = false): PathPolicy => ({
   allowed: [],
   tolerated: [],
   probed: false,
@@ -42,11 +42,11 @@ function obstacleOf(name: string, side: Announcement | 'released'): string | und
     : `${name} lacks WireGuard (install wireguard-tools, and wireguard-go if its kernel has none)`;
 }
 
-export function termsOf(
+export function policyOf(
   own: { readonly name: string; readonly says: Announcement },
   other: { readonly name: string; readonly says: Counterpart },
-  link: LinkKind,
-): Terms {
+  link: LanKind,
+): PathPolicy {
   const { says } = other;
   if (says === 'removed') return blocked(`${other.name} was removed from the cluster`);
   const clear: PathKind[] = link === 'none' ? ['vxlan'] : ['direct', 'vxlan'];
@@ -63,14 +63,15 @@ export function termsOf(
   }
   const probed = says !== 'released' && says.probeKey !== undefined && own.says.probeKey !== undefined;
   const tolerated = probed ? [...clear, ...(obstacle === undefined ? ENCRYPTED : [])] : [];
-  const terms = { tolerated, probed, strict: false };
+  const policy = { tolerated, probed, strict: false };
   // A released agent goes by addresses alone, whatever is set here.
   if (mode === 'auto' || says === 'released') {
-    if (obstacle === undefined) return { ...terms, allowed: link === 'private' ? ['direct', ...ENCRYPTED] : ENCRYPTED };
+    if (obstacle === undefined)
+      return { ...policy, allowed: link === 'private' ? ['direct', ...ENCRYPTED] : ENCRYPTED };
     const initial = link === 'none' ? 'vxlan' : 'direct';
-    return { ...terms, allowed: probed ? clear : [initial], initial, reason: obstacle };
+    return { ...policy, allowed: probed ? clear : [initial], initial, reason: obstacle };
   }
   if (mode === 'direct' && link === 'none')
     return blocked(`podNetwork is direct, but ${other.name} is on another link`);
-  return { ...terms, allowed: [mode], initial: mode, reason: `podNetwork is ${mode}` };
+  return { ...policy, allowed: [mode], initial: mode, reason: `podNetwork is ${mode}` };
 }

@@ -13,9 +13,9 @@ const [OPEN, DATA, CLOSE] = [0, 1, 2];
 /** The kind of a stream's message, and the stream's number. */
 const HEAD_BYTES = 2;
 
-export type Links = Pick<PathMesh, 'send' | 'onMessage' | 'openStream' | 'onStream'>;
+export type Channels = Pick<PathMesh, 'send' | 'onMessage' | 'openStream' | 'onStream'>;
 
-export class WorkerLinks implements Links {
+export class WorkerChannels implements Channels {
   private readonly messageHandlers = new Map<string, (from: string, message: Uint8Array) => void>();
   private readonly streamHandlers = new Map<string, (from: string, stream: Duplex) => void>();
   /** One for each node and protocol: a new one replaces it. */

@@ -14,7 +14,7 @@ import type { FederationEnvironment } from '../part.js';
 import type { Catalog } from './catalog.js';
 import { CONNECT, SOCKET_OPTIONS } from './exporter.js';
 import { digestOf } from './resources.js';
-import { gatewayOf, importedSlice, syncSlices } from './slices.js';
+import { proxyNodeOf, importedSlice, syncSlices } from './slices.js';
 
 /** Above Linux's ephemeral ports. A listener's port follows from what it is for, so it is usually the same after a restart. */
 const FIRST_PORT = 61_000;
@@ -38,7 +38,7 @@ interface Listener {
   readonly sockets: Set<Socket>;
 }
 
-export class Gateway implements Service {
+export class ImportProxy implements Service {
   readonly name = 'service-gateway';
   private readonly controller: Controller;
   /** By namespace, then by address and route. */
@@ -97,11 +97,11 @@ export class Gateway implements Service {
         const isUsed = ready && lacking.length > 0;
         const conditions = { ready: isUsed, serving: isUsed, terminating: false };
         const content = { ports: isUsed ? lacking : ports, endpoints: [{ addresses: [host], conditions, nodeName }] };
-        wanted.push(importedSlice(owner, { clusterId, origin: nodeName, isGateway: true }, content));
+        wanted.push(importedSlice(owner, { clusterId, origin: nodeName, isProxied: true }, content));
       }
     }
     this.closeOthers(namespace, used);
-    const own = this.catalog.slices.byIndex('imported', namespace).filter((slice) => gatewayOf(slice) === nodeName);
+    const own = this.catalog.slices.byIndex('imported', namespace).filter((slice) => proxyNodeOf(slice) === nodeName);
     await syncSlices(client, own, wanted);
     return isIncomplete ? { requeueAfterMs: RETRY_MS } : {};
   }

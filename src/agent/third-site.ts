@@ -10,7 +10,7 @@ import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { silentLogger, type Logger } from '../base/log.js';
 import { noMetrics } from '../base/metrics.js';
 import { systemRandom, uuid } from '../base/random.js';
-import { serveLeases } from '../federation/lease/witness.js';
+import { serveLeases } from '../federation/lease/register-files.js';
 import { isAddress, validItems, MAX_ADDRESSES } from '../federation/links/description.js';
 import { FileStore } from '../federation/links/file-store.js';
 import { LinkManager } from '../federation/links/link-manager.js';
@@ -24,7 +24,7 @@ const NAME = 'witness';
 /** A new certificate is made at each start. It is cut to the life of the CA. */
 const CERTIFICATE_MS = 10 * 365 * 24 * 3_600_000;
 
-export interface WitnessOptions {
+export interface ThirdSiteOptions {
   readonly dataDir: string;
   readonly host: string;
   readonly port: number;
@@ -59,7 +59,7 @@ async function open(log: Logger, store: FileStore) {
 }
 
 /** Starts a witness, which the first start creates. */
-export async function startWitness(options: WitnessOptions): Promise<Pick<Service, 'stop'>> {
+export async function startThirdSite(options: ThirdSiteOptions): Promise<Pick<Service, 'stop'>> {
   const log = createLogger({ level: 'info', format: 'text', nowMs: () => systemClock.nowMs() });
   const base = baseOf(log);
   const { dataDir, addresses } = options;
@@ -88,7 +88,7 @@ export async function startWitness(options: WitnessOptions): Promise<Pick<Servic
 }
 
 /** For commands beside a running witness. */
-export async function administerWitness(dataDir: string): Promise<LinkManager['administration']> {
+export async function administerThirdSite(dataDir: string): Promise<LinkManager['administration']> {
   if (!existsSync(directoryOf(dataDir))) throw new Error(`${dataDir} has no witness: start one first`);
   const store = new FileStore(baseOf(silentLogger), directoryOf(dataDir));
   return (await open(silentLogger, store)).links.administration;

@@ -15,7 +15,7 @@ const TIMEOUTS = 8;
 /** A dead sequencer must still be replaced before the write leases of volumes run out, in milliseconds. */
 const MAX_SLACK_MS = 2_000;
 
-export class LinkDelay {
+export class RoundTripTime {
   /** Undefined until the first sample. */
   rttMs: number | undefined;
   /** The shortest recent round trip. */

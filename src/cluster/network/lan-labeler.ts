@@ -1,9 +1,9 @@
-/** Keeps the link annotations and the zone label of this node as {@link planLink} decides. */
+/** Keeps the link annotations and the zone label of this node as {@link planLan} decides. */
 import { networkInterfaces } from 'node:os';
 import type { Cancel } from '../../base/clock.js';
 import { firstAddress, inNetwork, parseNetwork, specialRangeOf, type IpNetwork } from '../../base/ip-address.js';
 import type { Service } from '../../base/lifecycle.js';
-import { MAX_LINK_NETWORKS } from '../../api/node-links.js';
+import { MAX_LAN_NETWORKS } from '../../api/node-lans.js';
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
@@ -11,10 +11,10 @@ import { Controller, type ControllerDeps, type ReconcileResult } from '../../cli
 import type { Informer } from '../../client/informer.js';
 import type { PathView } from '../../node/network/paths/status.js';
 import { internalIp } from '../../node/network/peers.js';
-import { planLink, type LinkFacts } from './link-plan.js';
+import { planLan, type LanFacts } from './lan-plan.js';
 import type { NodeAddresses } from './node-addresses.js';
 
-export interface LinkLabelerDeps extends ControllerDeps {
+export interface LanLabelerDeps extends ControllerDeps {
   readonly client: Client;
   /** Started by the caller. */
   readonly nodes: Informer<Node>;
@@ -24,7 +24,7 @@ export interface LinkLabelerDeps extends ControllerDeps {
 }
 
 /** A plan must stand for so long before it is written: a neighbour looks distant until its link has been probed. In milliseconds. */
-export const LINK_SETTLE_MS = 10_000;
+export const LAN_SETTLE_MS = 10_000;
 /** Networks change without an event here (a new IPv6 prefix). In milliseconds. */
 const RESYNC_MS = 60_000;
 const GATHER_MS = 1_000;
@@ -37,17 +37,17 @@ export function networksOf(address: string): IpNetwork[] {
     .flatMap(({ cidr, family }) => (cidr?.endsWith(family === 'IPv4' ? '/32' : '/128') ? [] : [cidr ?? '']))
     .flatMap((cidr) => parseNetwork(cidr) ?? [])
     .filter((network) => !specialRangeOf(firstAddress(network)));
-  return [...new Set(networks)].slice(0, MAX_LINK_NETWORKS).toSorted();
+  return [...new Set(networks)].slice(0, MAX_LAN_NETWORKS).toSorted();
 }
 
-export class LinkLabeler implements Service {
+export class LanLabeler implements Service {
   readonly name = 'network/link';
   private readonly controller: Controller;
   private pending: { readonly text: string; readonly sinceMs: number } | undefined;
   private cancel: Cancel | undefined;
 
   constructor(
-    private readonly deps: LinkLabelerDeps,
+    private readonly deps: LanLabelerDeps,
     private readonly nodeName: string,
   ) {
     const options = { name: 'network-link', waitFor: [deps.nodes], reconcile: () => this.reconcile() };
@@ -68,21 +68,21 @@ export class LinkLabeler implements Service {
 
   private async reconcile(): Promise<ReconcileResult> {
     const self = this.deps.nodes.get('', this.nodeName);
-    const patch = self && planLink(this.facts(self));
+    const patch = self && planLan(this.facts(self));
     if (!self || !patch) {
       this.pending = undefined;
       return { requeueAfterMs: RESYNC_MS };
     }
     const [text, nowMs] = [JSON.stringify(patch), this.deps.clock.monotonicMs()];
     if (this.pending?.text !== text) this.pending = { text, sinceMs: nowMs };
-    const leftMs = this.pending.sinceMs + LINK_SETTLE_MS - nowMs;
+    const leftMs = this.pending.sinceMs + LAN_SETTLE_MS - nowMs;
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     const metadata = { ...patch, resourceVersion: self.metadata.resourceVersion };
     await this.deps.client.patch(NODES, '', this.nodeName, 'merge', { metadata });
     return { requeueAfterMs: RESYNC_MS };
   }
 
-  private facts(self: Node): LinkFacts {
+  private facts(self: Node): LanFacts {
     const { view, nodes, addresses } = this.deps;
     const networks = this.deps.networks();
     const [neighbours, distant]: [Node[], Node[]] = [[], []];

@@ -29,14 +29,14 @@ export class LostAnswer extends Error {
   }
 }
 
-export interface PeerLinkDeps {
+export interface PeerConnectionDeps {
   readonly clock: PageClock;
   readonly fetch: typeof fetch;
   /** Where the page comes from. */
   readonly origin: string;
 }
 
-export class PeerLink {
+export class PeerConnection {
   readonly current = signal<Peer>({ name: '', url: '' });
   readonly peers = signal<readonly Peer[]>([]);
   /** No peer has answered since then, in milliseconds; undefined while one does. */
@@ -46,7 +46,7 @@ export class PeerLink {
   /** Ends what is read from the peer in use once another is. */
   private tenure = new AbortController();
 
-  constructor(private readonly deps: PeerLinkDeps) {
+  constructor(private readonly deps: PeerConnectionDeps) {
     this.current.value = { name: '', url: deps.origin };
   }
 

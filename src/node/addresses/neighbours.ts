@@ -28,17 +28,17 @@ export function addAddressCommand(ip: IpAddress, device: string, seconds: number
 export const deleteAddressCommand = (ip: IpAddress, device: string): Iproute =>
   iproute`addr del ${ip}/${isSix(ip) ? 128 : 32} dev ${iproute.identifier(device)}`;
 
-/** For `ip`: what {@link linkOf} reads. */
+/** For `ip`: what {@link interfaceStateOf} reads. */
 export const showLinkCommand = (device: string): Iproute => iproute`link show dev ${iproute.identifier(device)}`;
 
-export interface Link {
+export interface InterfaceState {
   /** Its hardware address. */
   readonly address: string;
   readonly pluggedIn: boolean;
 }
 
 /** An interface in what `ip` says about some. */
-export function linkOf(text: string, device: string): Link {
+export function interfaceStateOf(text: string, device: string): InterfaceState {
   // regex-exempt: the device is one of this machine, and the text is the output of `ip`.
   const at = text.search(new RegExp(`^\\d+: ${device.replaceAll('.', String.raw`\.`)}[@:]`, 'm'));
   const own = at < 0 ? '' : text.slice(at);

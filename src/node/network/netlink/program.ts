@@ -107,7 +107,7 @@ class Running {
   }
 }
 
-export class NetlinkRelay implements Netlink {
+export class NetlinkProgram implements Netlink {
   private running: Running | undefined;
 
   private constructor(
@@ -116,11 +116,11 @@ export class NetlinkRelay implements Netlink {
   ) {}
 
   /** Puts the program at that path and tries it. Throws where there is none for the machine, or none may run from there. */
-  static async open(path: string, clock: Clock): Promise<NetlinkRelay> {
+  static async open(path: string, clock: Clock): Promise<NetlinkProgram> {
     const program = nativeProgram('relay', process.arch);
     if (!program) throw new NetlinkError(`no program for the architecture ${process.arch}`);
     await putProgram(path, program);
-    const relay = new NetlinkRelay(path, clock);
+    const relay = new NetlinkProgram(path, clock);
     try {
       await relay.send(undefined, [showLink('lo')]);
     } catch (error) {

@@ -8,7 +8,7 @@ import type { Pool } from './pools.js';
  * Ready or not: the link of an address does not change when its machines fail. Where several links have its network (two homes),
  * or none has, the pool's zone decides, and otherwise the oldest node.
  */
-export function nodesOnLink(ip: string, pool: Pool | undefined, nodes: readonly NodeState[]): readonly NodeState[] {
+export function nodesOnLan(ip: string, pool: Pool | undefined, nodes: readonly NodeState[]): readonly NodeState[] {
   const inZone = pool?.zone === undefined ? nodes : nodes.filter(({ zone }) => zone === pool.zone);
   const address = parseAddress(ip);
   const placed = inZone.filter(({ link }) => link !== undefined);

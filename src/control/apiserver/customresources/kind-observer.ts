@@ -47,5 +47,5 @@ class RegisteredKinds {
 }
 
 /** To be started before the API is served. */
-export const createKindFollower = (store: ObjectReader, registry: KindRegistry, log: Logger): ResourceObserver =>
+export const createKindObserver = (store: ObjectReader, registry: KindRegistry, log: Logger): ResourceObserver =>
   new ResourceObserver('custom-resource-kinds', store, [new RegisteredKinds(registry)], log);

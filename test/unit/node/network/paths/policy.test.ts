@@ -8,14 +8,14 @@ import {
   type Announcement,
   type Counterpart,
 } from '../../../../../src/node/network/paths/mesh.js';
-import { ENCRYPTED, termsOf, type LinkKind } from '../../../../../src/node/network/paths/terms.js';
+import { ENCRYPTED, policyOf, type LanKind } from '../../../../../src/node/network/paths/policy.js';
 import { newKeyPair } from '../../../../../src/node/network/wireguard/keys.js';
 
 const { publicKey } = newKeyPair(seededRandom(1));
 const bare: Announcement = { mode: 'auto', probeKey: publicKey, port: 7444, addresses: [], mtu: 1420 };
 const able: Announcement = { ...bare, publicKey };
-const terms = (own: Announcement, other: Counterpart, link: LinkKind) =>
-  termsOf({ name: 'a', says: own }, { name: 'b', says: other }, link);
+const policy = (own: Announcement, other: Counterpart, link: LanKind) =>
+  policyOf({ name: 'a', says: own }, { name: 'b', says: other }, link);
 
 const announcements = fc
   .record(
@@ -24,31 +24,31 @@ const announcements = fc
   )
   .map((some): Announcement => ({ port: 7444, addresses: [], mtu: 1420, ...some }));
 const counterparts = fc.oneof(announcements, fc.constantFrom<Counterpart>('released', 'removed', undefined));
-const links = fc.constantFrom<LinkKind>('private', 'public', 'none');
+const links = fc.constantFrom<LanKind>('private', 'public', 'none');
 
 describe('the paths that two nodes may use', () => {
   it('are direct only on a private link, and only after a probe', () => {
-    assert.deepEqual(terms(able, able, 'private').allowed, ['direct', ...ENCRYPTED]);
-    assert.equal(terms(able, able, 'private').initial, undefined);
-    for (const link of ['public', 'none'] as const) assert.deepEqual(terms(able, able, link).allowed, ENCRYPTED);
+    assert.deepEqual(policy(able, able, 'private').allowed, ['direct', ...ENCRYPTED]);
+    assert.equal(policy(able, able, 'private').initial, undefined);
+    for (const link of ['public', 'none'] as const) assert.deepEqual(policy(able, able, link).allowed, ENCRYPTED);
   });
 
   it('are those of the earlier release with a node that runs it, whatever the mode', () => {
     for (const mode of ['auto', 'direct', 'vxlan'] as const) {
-      assert.equal(terms({ ...able, mode }, 'released', 'public').initial, 'direct');
-      assert.equal(terms({ ...able, mode }, 'released', 'none').initial, 'vxlan');
+      assert.equal(policy({ ...able, mode }, 'released', 'public').initial, 'direct');
+      assert.equal(policy({ ...able, mode }, 'released', 'none').initial, 'vxlan');
     }
   });
 
   it('need no probe without WireGuard, and name the machine that lacks it', () => {
-    assert.equal(terms(able, bare, 'private').initial, 'direct');
-    assert.match(terms(able, bare, 'none').reason ?? '', /^b lacks WireGuard/);
+    assert.equal(policy(able, bare, 'private').initial, 'direct');
+    assert.match(policy(able, bare, 'none').reason ?? '', /^b lacks WireGuard/);
   });
 
   it('are the same from both ends', () => {
     fc.assert(
       fc.property(announcements, announcements, links, (a, b, link) => {
-        assert.deepEqual({ ...terms(a, b, link), reason: '' }, { ...terms(b, a, link), reason: '' });
+        assert.deepEqual({ ...policy(a, b, link), reason: '' }, { ...policy(b, a, link), reason: '' });
       }),
     );
   });
@@ -57,7 +57,7 @@ describe('the paths that two nodes may use', () => {
     fc.assert(
       fc.property(announcements, counterparts, links, (a, b, link) => {
         const strict: Announcement = { ...a, mode: 'wireguard' };
-        for (const { allowed, tolerated, initial } of [terms(strict, b, link), terms(a, strict, link)]) {
+        for (const { allowed, tolerated, initial } of [policy(strict, b, link), policy(a, strict, link)]) {
           assert.ok([...allowed, ...tolerated, initial ?? 'wireguard'].every((kind) => ENCRYPTED.includes(kind)));
         }
       }),
@@ -65,8 +65,11 @@ describe('the paths that two nodes may use', () => {
   });
 
   it('include no new route to a node of which nothing is known, and none at all to a removed one', () => {
-    assert.deepEqual([terms(able, undefined, 'none').allowed, terms(able, undefined, 'none').initial], [[], undefined]);
-    assert.deepEqual(terms(able, 'removed', 'private').tolerated, []);
+    assert.deepEqual(
+      [policy(able, undefined, 'none').allowed, policy(able, undefined, 'none').initial],
+      [[], undefined],
+    );
+    assert.deepEqual(policy(able, 'removed', 'private').tolerated, []);
   });
 });
 

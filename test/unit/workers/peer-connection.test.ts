@@ -13,7 +13,7 @@ import { ask } from '../../../src/security/ca/join-client.js';
 import { formatToken } from '../../../src/security/ca/token.js';
 import { WorkerCredentials } from '../../../src/workers/machine/credentials.js';
 import { issuerHashOf, newWorkerKey, publicKeyOf, type WorkerIdentity } from '../../../src/workers/machine/identity.js';
-import { PeerLink } from '../../../src/workers/machine/peer-link.js';
+import { PeerConnection } from '../../../src/workers/machine/peer-connection.js';
 import { eventually } from '../../e2e/harness/wait.js';
 
 const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: noMetrics };
@@ -56,7 +56,7 @@ describe("a worker's TLS", function () {
   it("leaves a peer that falls silent for another, and takes no worker's certificate for a peer's", async () => {
     const [one, two] = [await peer(), await peer()];
     const worker = await serve(identity.keyPem, identity.certificates.serving);
-    const link = new PeerLink({
+    const link = new PeerConnection({
       ...base,
       tls: () => ({ key: identity.keyPem, cert: identity.certificates.client, ca: ca.certPem }),
       servers: () => [worker.address, one.address, two.address],

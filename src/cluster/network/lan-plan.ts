@@ -7,16 +7,16 @@
 import { ipFamilyOf, type IpNetwork } from '../../base/ip-address.js';
 import { compareText } from '../../base/text-order.js';
 import {
-  LINK_ANNOTATION,
-  LINK_NETWORKS_ANNOTATION,
-  linkNetworksOf,
-  linkOf,
+  LAN_ANNOTATION,
+  LAN_NETWORKS_ANNOTATION,
+  lanNetworksOf,
+  lanOf,
   ZONE_LABEL,
   zoneOf,
-} from '../../api/node-links.js';
+} from '../../api/node-lans.js';
 import type { Node } from '../../api/types/core-v1.js';
 
-export interface LinkFacts {
+export interface LanFacts {
   readonly self: Node;
   /** Of the interface that has the node's address. */
   readonly networks: readonly IpNetwork[];
@@ -26,7 +26,7 @@ export interface LinkFacts {
   readonly distant: readonly Node[];
 }
 
-export interface LinkPatch {
+export interface LanPatch {
   readonly annotations: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
 }
@@ -44,19 +44,19 @@ function newName(oldest: Node, taken: ReadonlySet<string | undefined>): string {
 }
 
 /** Undefined when the Node is as it should be. */
-export function planLink({ self, networks, neighbours, distant }: LinkFacts): LinkPatch | undefined {
+export function planLan({ self, networks, neighbours, distant }: LanFacts): LanPatch | undefined {
   const local = [self, ...neighbours].toSorted((a, b) => compareText(ageOf(a), ageOf(b)));
-  if (distant.length === 0 && !local.some(linkOf)) return undefined;
-  const before = linkNetworksOf(self).filter((network) => ipFamilyOf(network) === 'IPv4');
+  if (distant.length === 0 && !local.some(lanOf)) return undefined;
+  const before = lanNetworksOf(self).filter((network) => ipFamilyOf(network) === 'IPv4');
   const hasMoved = before.length > 0 && networks.length > 0 && !before.some((network) => networks.includes(network));
   const trusted = hasMoved ? local.filter((node) => node !== self) : local;
   const link =
-    trusted.map(linkOf).find((name) => name !== undefined && isLabelValue(name)) ??
-    newName(local[0] ?? self, new Set(distant.map(linkOf)));
+    trusted.map(lanOf).find((name) => name !== undefined && isLabelValue(name)) ??
+    newName(local[0] ?? self, new Set(distant.map(lanOf)));
   // A label that differs from the link's name is somebody's choice.
-  const chosenZone = (node: Node) => (zoneOf(node) === linkOf(node) ? undefined : zoneOf(node));
+  const chosenZone = (node: Node) => (zoneOf(node) === lanOf(node) ? undefined : zoneOf(node));
   const zone = [self, ...local].map(chosenZone).find((name) => name !== undefined) ?? link;
-  const annotations = { [LINK_ANNOTATION]: link, [LINK_NETWORKS_ANNOTATION]: networks.join(',') };
+  const annotations = { [LAN_ANNOTATION]: link, [LAN_NETWORKS_ANNOTATION]: networks.join(',') };
   const isCurrent = Object.entries(annotations).every(([key, value]) => self.metadata.annotations?.[key] === value);
   return isCurrent && zoneOf(self) === zone ? undefined : { annotations, labels: { [ZONE_LABEL]: zone } };
 }

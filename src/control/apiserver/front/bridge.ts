@@ -107,7 +107,7 @@ interface Exchange {
   readonly http?: { readonly request: ApiRequest; readonly response: ApiResponse };
 }
 
-export class Relay {
+export class Bridge {
   private readonly exchanges = new Map<number, Exchange>();
   private readonly feeds = new Map<number, { readonly fanOut: LocalFanOut<ApiResponse>; readers: number }>();
   private readonly connections = new WeakMap<object, number>();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { LINK_ANNOTATION, LINK_NETWORKS_ANNOTATION, ZONE_LABEL } from '../../../../src/api/node-links.js';
+import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION, ZONE_LABEL } from '../../../../src/api/node-lans.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
 import { requireNetwork } from '../../../../src/base/ip-address.js';
-import { planLink } from '../../../../src/cluster/network/link-plan.js';
+import { planLan } from '../../../../src/cluster/network/lan-plan.js';
 
 const LAN = '192.168.1.0/24';
 
@@ -16,13 +16,13 @@ const node = (
     uid: '0123abcd-0000',
     creationTimestamp: name,
     labels: zone === undefined ? {} : { [ZONE_LABEL]: zone },
-    annotations: link === undefined ? {} : { [LINK_ANNOTATION]: link, [LINK_NETWORKS_ANNOTATION]: lan },
+    annotations: link === undefined ? {} : { [LAN_ANNOTATION]: link, [LAN_NETWORKS_ANNOTATION]: lan },
   },
 });
 
 function plan(self: Node, neighbours: Node[], distant = [node('z')]) {
-  const patch = planLink({ self, neighbours, distant, networks: [requireNetwork(LAN)] });
-  return patch && [patch.annotations[LINK_ANNOTATION], patch.labels[ZONE_LABEL]];
+  const patch = planLan({ self, neighbours, distant, networks: [requireNetwork(LAN)] });
+  return patch && [patch.annotations[LAN_ANNOTATION], patch.labels[ZONE_LABEL]];
 }
 
 describe('the link and zone of a node', () => {
@@ -55,7 +55,7 @@ describe('the link and zone of a node', () => {
 
   it('are valid label values, whatever names and annotations say', () => {
     assert.deepEqual(plan(node('a'.repeat(200)), []), ['link-0123abcd', 'link-0123abcd']);
-    const hostile = { metadata: { ...node('a').metadata, annotations: { [LINK_ANNOTATION]: 'no label!' } } };
+    const hostile = { metadata: { ...node('a').metadata, annotations: { [LAN_ANNOTATION]: 'no label!' } } };
     assert.deepEqual(plan(node('b'), [hostile]), ['link-a', 'link-a']);
   });
 });

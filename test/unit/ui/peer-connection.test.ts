@@ -4,7 +4,7 @@ import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { Api } from '../../../src/ui/net/api.js';
 import type { Discovery } from '../../../src/ui/net/discovery.js';
 import { Manifests } from '../../../src/ui/net/manifests.js';
-import { LostAnswer, PeerLink } from '../../../src/ui/net/peer-link.js';
+import { LostAnswer, PeerConnection } from '../../../src/ui/net/peer-connection.js';
 
 const PEERS = ['a', 'b'].map((name) => ({ name, url: `https://${name}:6443` }));
 
@@ -25,7 +25,7 @@ function network(answer: Answer) {
     if (pathname === '/ui/peers') return Response.json({ self: hostname, peers: PEERS });
     return answer(pathname + search, init);
   };
-  const link = new PeerLink({ clock, fetch: answerOf as typeof fetch, origin: 'https://a:6443' });
+  const link = new PeerConnection({ clock, fetch: answerOf as typeof fetch, origin: 'https://a:6443' });
   return { dead, hanging, clock, asked, link };
 }
 

@@ -7,7 +7,7 @@ import { isName } from '../lease/lease-calls.js';
 import { scopeOf, storedArrivals, type Context } from './context.js';
 import type { ClaimCopy, ClaimSource, FollowedClaim } from './data.js';
 import { claimsAmong } from './home-work.js';
-import { fieldsOf, linesOf, MAX_CLAIMS, OBJECTS_METHOD, settingsOf, type Report } from './messages.js';
+import { fieldsOf, linesOf, MAX_OFFERED_CLAIMS, OBJECTS_METHOD, settingsOf, type Report } from './messages.js';
 import { MAX_PARTS, saveBundle, unpack, type Bundle } from './objects/bundle.js';
 
 /** The age of copies rises and falls; the highest of so many checks is shown. */
@@ -32,11 +32,11 @@ async function fetchBundle(context: Context): Promise<Bundle> {
 function blockerOf(name: string, source: ClaimSource | undefined, copy: ClaimCopy | undefined): string[] {
   if (source?.type === 'unbound') return [];
   if (source?.type === 'uncopied') return [`volume ${name} has no copies: ${source.why}`];
-  if (!source) return [`volume ${name} is not offered by the home, which sends at most ${MAX_CLAIMS}`];
+  if (!source) return [`volume ${name} is not offered by the home, which sends at most ${MAX_OFFERED_CLAIMS}`];
   return copy?.ageMs === undefined ? [`volume ${name} has no copy yet${copy?.problem ? `: ${copy.problem}` : ''}`] : [];
 }
 
-export class Follower {
+export class StandbyWork {
   private claims: { readonly key: string; readonly list: readonly PersistentVolumeClaim[] } | undefined;
   private sources: ReadonlyMap<string, ClaimSource> = new Map();
   private ages: number[] = [];

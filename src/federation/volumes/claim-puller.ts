@@ -7,7 +7,7 @@ import type { DataScope } from '../protection/data.js';
 import { differenceOf, SEND, TAKE, type Source } from './messages.js';
 import { UNUSABLE_STREAM, type ClaimName, type CopyNodes, type Difference } from './node-protocol.js';
 
-export interface ClaimFollowerDeps {
+export interface ClaimPullerDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -50,7 +50,7 @@ const EARLY_MS = 2_500;
 /** How often the node is told that an unchanged copy is still current. Only a later holder of the role reads that. */
 const CONFIRM_MS = 60_000;
 
-export class ClaimFollower {
+export class ClaimPuller {
   copy: Copy | undefined;
   /** Of the last pull. */
   failure: Failure | undefined;
@@ -60,7 +60,7 @@ export class ClaimFollower {
   private finalAsked: string | undefined;
 
   constructor(
-    private readonly deps: ClaimFollowerDeps,
+    private readonly deps: ClaimPullerDeps,
     private readonly name: ClaimName,
   ) {}
 

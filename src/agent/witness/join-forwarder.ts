@@ -15,7 +15,7 @@ export const JOIN_PROTOCOL = 'join';
 export const MAX_JOINS = 32;
 const CONNECTION_MS = 15_000;
 
-export class JoinGateway implements Service {
+export class JoinForwarder implements Service {
   readonly name = 'join-gateway';
   private server: Server | undefined;
   private readonly sockets = new Set<Socket>();

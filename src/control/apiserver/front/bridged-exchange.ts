@@ -40,7 +40,7 @@ class BodyCredit {
   }
 }
 
-export class RelayedRequest extends Readable implements ApiRequest {
+export class BridgedRequest extends Readable implements ApiRequest {
   readonly method: string;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
@@ -151,7 +151,7 @@ class ResponseFlow {
   }
 }
 
-export class RelayedResponse extends EventEmitter implements ApiResponse {
+export class BridgedResponse extends EventEmitter implements ApiResponse {
   statusCode = 200;
   headersSent = false;
   /** Nobody waits for the answer any more, or it has been given. */
@@ -288,7 +288,7 @@ export class RelayedResponse extends EventEmitter implements ApiResponse {
 }
 
 /** A connection that has left HTTP. */
-export class RelayedSocket extends Duplex {
+export class BridgedSocket extends Duplex {
   private readonly credit: BodyCredit;
   private readonly flow: ResponseFlow;
 

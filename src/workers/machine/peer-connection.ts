@@ -25,7 +25,7 @@ import type { TlsMaterial } from '../../base/tls.js';
 import { HttpClient } from '../../client/http-client.js';
 import { jsonLines } from '../../client/json-lines.js';
 
-export interface PeerLinkDeps {
+export interface PeerConnectionDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -75,7 +75,7 @@ const SHORT_FEED_MS = 500;
 const REFUSED =
   "this worker's certificate has expired, or it missed a key rotation: run `skein install --join TOKEN` with a new worker token";
 
-export class PeerLink implements Service {
+export class PeerConnection implements Service {
   readonly name = 'peer-link';
   private current: Feed | undefined;
   private readonly attempts = new Set<Feed>();
@@ -92,7 +92,7 @@ export class PeerLink implements Service {
   private cancelLook: Cancel | undefined;
   private cancelBeat: Cancel | undefined;
 
-  constructor(private readonly deps: PeerLinkDeps) {}
+  constructor(private readonly deps: PeerConnectionDeps) {}
 
   /** `host:port` of the peer in use. */
   get server(): string | undefined {
