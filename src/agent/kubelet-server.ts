@@ -8,7 +8,7 @@ import type { Runtime } from '../node/runtime/runtime.js';
 import { buildInfo } from '../admin/cluster-metrics.js';
 import { type NodeDeps } from './kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
-import { isFromWorker, kubeletAuthorization } from '../security/authz/kubelet-access.js';
+import { callerOf, isFromWorker, kubeletAuthorization } from '../security/authz/kubelet-access.js';
 import { serveArchive } from '../admin/upgrades.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
@@ -18,6 +18,8 @@ import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { NodeVolumes } from './volumes.js';
 import { machineSpec } from '../node/kubelet/server/machine-spec.js';
 import { cachedInventory } from '../host/inventory.js';
+import type { NodeHandlers } from '../client/node-calls/calls.js';
+import { methodServer } from '../client/node-calls/server.js';
 import { dnsIp } from './service-addresses.js';
 
 export interface KubeletServerParts {
@@ -26,7 +28,7 @@ export interface KubeletServerParts {
   readonly images: Pick<ImageManager, 'allowed'>;
   readonly facts: Omit<MachineFacts, 'pressure'>;
   readonly volumeUse: NodeVolumes['use'];
-  readonly handlers: readonly ExtraHandler[];
+  readonly handlers: readonly (ExtraHandler | NodeHandlers)[];
 }
 
 function isPodAddress({ clusterCidr, ipv6 }: NodeSettings, text: string): boolean {
@@ -75,7 +77,11 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },
       renewals: settings.certificates,
       authorize: kubeletAuthorization(settings.access, nodeName),
-      extra: [serveArchive, ...parts.handlers, (request, response) => imageServer.handle(request, response)],
+      extra: [
+        serveArchive,
+        ...parts.handlers.map((one) => (typeof one === 'function' ? one : methodServer({ ...deps, callerOf }, one))),
+        (request, response) => imageServer.handle(request, response),
+      ],
     },
   );
 }

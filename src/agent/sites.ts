@@ -42,7 +42,7 @@ export function createSites(base: ComponentBase, parts: SitesParts, config: Agen
     return peer ? (transport.pathOf(peer.id)?.remoteHost ?? 'relayed') : parts.workers.named(name)?.observedHosts[0];
   };
   const addresses = new NodeAddresses({ nodeOf, remoteHostOf });
-  const servers = new NodeServers({ addresses, membership, nodeOf, certificates });
+  const servers = new NodeServers({ clock: base.clock, addresses, membership, nodeOf, certificates });
   const tester = new PathTester({ ...base, nodeName, servers, objects });
   const current = createNodePaths({
     ...parts,

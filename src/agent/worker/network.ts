@@ -1,7 +1,7 @@
 /** Wires a worker's pod network to what it knows of the others: the peers from its feed, the workers from their Nodes. */
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
-import type { Cancel } from '../../base/clock.js';
+import type { Cancel, Clock } from '../../base/clock.js';
 import { NodeAddresses } from '../../cluster/network/node-addresses.js';
 import { NodeServers } from '../../cluster/network/node-servers.js';
 import { WorkerDirectory } from '../../workers/peer/directory.js';
@@ -14,6 +14,7 @@ import type { NodeSettings } from '../node-settings.js';
 import { createNodePaths, type NodePathsParts } from '../node-paths.js';
 
 export interface WorkerNetworkParts extends Pick<NodePathsParts, 'config' | 'listenHost' | 'address'> {
+  readonly clock: Clock;
   readonly session: WorkerSession;
   readonly links: WorkerChannels;
   readonly onPeers: (listener: () => void) => Cancel;
@@ -70,7 +71,7 @@ export function createWorkerNetwork(
     peerMesh,
     sites: {
       addresses,
-      servers: new NodeServers({ addresses, membership, nodeOf, certificates }),
+      servers: new NodeServers({ clock: parts.clock, addresses, membership, nodeOf, certificates }),
       forNode: paths.forNode,
     },
     peerServers: () =>

@@ -109,7 +109,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
 
   const deps = { ...base, client, tokenKeys: session.tokenKeys };
   const listenHost = listenHostOf(config, address);
-  const network = createWorkerNetwork({ config, listenHost, address, session, links, onPeers });
+  const network = createWorkerNetwork({ clock: base.clock, config, listenHost, address, session, links, onPeers });
   const registry = createWorkerImages(deps, config, () => link.client('streams').connection);
   const ipv6 = new ClusterIpv6Setting(deps, { prefix: undefined, clusterId });
   const admin = createWorkerAdmin({

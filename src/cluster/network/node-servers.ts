@@ -1,15 +1,19 @@
-/** Options for HTTPS requests of this peer to the kubelet or API server of another. */
-import type { RequestOptions } from 'node:https';
+/** How this machine reaches the kubelet or the API server of another. */
+import { request, type RequestOptions } from 'node:https';
+import type { Clock } from '../../base/clock.js';
 import type { TlsMaterial } from '../../base/tls.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { internalIp } from '../../node/network/peers.js';
 import type { MembershipView } from '../../p2p/membership-view.js';
 import { attributesOf } from '../liveness.js';
+import type { NodeCalls } from '../../client/node-calls/calls.js';
+import { NodeClient } from '../../client/node-calls/client.js';
 import { verifiedAs, type NodeAddresses } from './node-addresses.js';
 
 export type ServerOptions = RequestOptions & { readonly host: string; readonly port: number };
 
 export interface NodeServersDeps {
+  readonly clock: Clock;
   readonly addresses: Pick<NodeAddresses, 'serverHost'>;
   readonly membership: Pick<MembershipView, 'members'>;
   readonly nodeOf: (name: string) => Node | undefined;
@@ -17,7 +21,15 @@ export interface NodeServersDeps {
 }
 
 export class NodeServers {
-  constructor(private readonly deps: NodeServersDeps) {}
+  readonly calls: NodeCalls;
+
+  constructor(private readonly deps: NodeServersDeps) {
+    this.calls = new NodeClient(deps.clock, (node, options) => {
+      const server = this.kubelet(node);
+      if (!server) throw new Error(`no address is known for node ${node}`);
+      return request({ ...server, ...options });
+    });
+  }
 
   /** With this peer's certificate. Undefined when no address is known. */
   kubelet(name: string): ServerOptions | undefined {

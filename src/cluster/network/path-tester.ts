@@ -2,7 +2,6 @@
  * What `skein check --network` adds to the paths' own probes: a request to the other node's kubelet, as for logs and exec, and a
  * connection to one of its pods, which has to pass that machine's forwarding rules.
  */
-import { get } from 'node:https';
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, specialRangeOf } from '../../base/ip-address.js';
 import { errorText } from '../../base/log.js';
@@ -12,12 +11,13 @@ import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { probeTcp } from '../../p2p/libp2p/tcp-probe.js';
 import type { ObjectReader } from '../../store/object-store.js';
+import { NodeCallError } from '../../client/node-calls/calls.js';
 import type { NodeServers } from './node-servers.js';
 
 export interface PathTesterDeps {
   readonly clock: Clock;
   readonly nodeName: string;
-  readonly servers: Pick<NodeServers, 'kubelet'>;
+  readonly servers: Pick<NodeServers, 'kubelet' | 'calls'>;
   readonly objects: Pick<ObjectReader, 'list'>;
 }
 
@@ -78,16 +78,11 @@ export class PathTester {
     const server = this.deps.servers.kubelet(node);
     if (!server) return undefined;
     try {
-      await new Promise<void>((resolve, reject) => {
-        const request = get({ ...server, path: '/healthz', agent: false }, (response) => {
-          response.destroy();
-          resolve();
-        });
-        const cancel = this.deps.clock.timer(TIMEOUT_MS, () => request.destroy(new Error('no answer')));
-        request.on('error', reject).once('close', cancel);
-      });
+      await this.deps.servers.calls.call(node, 'kubelet.health', {});
       return undefined;
     } catch (error) {
+      // An upstream kubelet may refuse the call, which also shows that it is reached.
+      if (error instanceof NodeCallError) return undefined;
       const what = `${this.deps.nodeName} does not reach the kubelet of ${node} at ${server.host} (${errorText(error)})`;
       return `${what}: open TCP port ${server.port} on ${node}`;
     }

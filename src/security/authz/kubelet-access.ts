@@ -1,7 +1,7 @@
 /**
  * Authorization on this machine's kubelet port. Peers and administrators may do everything: an API server reaches other kubelets with
  * its peer certificate. Everybody else, holders of other `system:nodes` certificates included, needs the right to the subresource of
- * this Node that the kubelet server names for the request, as upstream. A worker may use a few paths of skein's own.
+ * this Node that the kubelet server names for the request, as upstream. The table of node methods says what a worker may call.
  */
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -10,7 +10,8 @@ import { type Authenticator, bearerTokenOf, subjectOf } from '../authn/authentic
 import { ANONYMOUS_USER, MASTERS_GROUP, NODES_GROUP, type UserInfo } from '../authn/user.js';
 import type { AuthorizationAttributes, AuthorizationDecision } from './authorizer.js';
 import { workerOf } from '../../api/workers/nodes.js';
-import { transferOf } from '../../workers/access/kubelet-paths.js';
+import type { Caller } from '../../api/node-calls/method.js';
+import { workerRightFor } from '../../api/node-calls/routes.js';
 
 const VERBS: Readonly<Record<string, string>> = {
   POST: 'create',
@@ -69,8 +70,8 @@ export function kubeletAuthorization({ authenticator, authorizer }: KubeletAcces
     const isAllowed = async (about: Omit<AuthorizationAttributes, 'user' | 'version' | 'namespace'>) =>
       (await authorizer.authorize({ user, version: 'v1', namespace: '', ...about })).decision === 'allow';
     if (workerOf(user)) {
-      const transfer = request.headers.upgrade === undefined ? transferOf(request.method, request.url) : undefined;
-      if (transfer && (await isAllowed({ ...transfer, subresource: '' }))) return true;
+      const right = request.headers.upgrade === undefined ? workerRightFor(request.method, request.url) : undefined;
+      if (right && (await isAllowed({ ...right, subresource: '' }))) return true;
       return `Forbidden (user=${user.name}): a worker may only transfer its own volumes and the images of its pods\n`;
     }
     if (user.groups.includes(MASTERS_GROUP) || hasPeerCertificate(request, user)) return true;
@@ -88,6 +89,11 @@ export function certificateUser(request: IncomingMessage): UserInfo | undefined 
   const socket = request.socket as TLSSocket;
   const subject = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;
   return subject?.commonName ? { name: subject.commonName, groups: subject.organizations } : undefined;
+}
+
+export function callerOf(request: IncomingMessage): Caller {
+  const user = certificateUser(request);
+  return user ? { user: user.name, worker: workerOf(user), isAdministrator: user.groups.includes(MASTERS_GROUP) } : {};
 }
 
 export function isFromWorker(request: IncomingMessage): boolean {

@@ -3,6 +3,7 @@
  * has the rights of a kubelet, less those by which it could outlive its removal or draw traffic, plus those for the volumes on its
  * machine. WorkerRestriction limits what it may change in them.
  */
+import { TRANSFER_GROUP } from '../../api/node-calls/method.js';
 import type { KubeObject } from '../../api/object.js';
 import { IMAGES, mayUseImagesOf, parseClusterImage } from '../../api/registry/names.js';
 import { COPIES } from '../../api/storage/claims.js';
@@ -19,7 +20,6 @@ import {
 } from '../../security/authz/authorizer.js';
 import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE } from './assignments.js';
 import { WorkerScope, type ScopeSources } from './scope.js';
-import { TRANSFER_GROUP } from './kubelet-paths.js';
 
 const deny = (reason: string): AuthorizationDecision => ({ decision: 'deny', reason });
 const allowIf = (holds: boolean) => (holds ? ALLOW : NO_OPINION);

@@ -23,7 +23,7 @@ import {
   workerUser,
 } from '../../../src/api/workers/nodes.js';
 import type { WorkerName } from '../../../src/api/workers/nodes.js';
-import { transferOf } from '../../../src/workers/access/kubelet-paths.js';
+import { workerRightFor } from '../../../src/api/node-calls/routes.js';
 import { newWorkerKey, publicKeyOf } from '../../../src/workers/machine/identity.js';
 import { registry } from '../control/apiserver/setup.js';
 import { clusterWithWorkers, mounting, type WorkerCluster } from './setup.js';
@@ -44,7 +44,7 @@ describe('a worker', () => {
   }
 
   function mayTransfer(worker: WorkerName, method: string, path: string): boolean {
-    const transfer = transferOf(method, path);
+    const transfer = workerRightFor(method, path);
     if (!transfer) return false;
     const attributes = { user: workerUser(worker), version: 'v1', subresource: '', namespace: '', ...transfer };
     return cluster.pipeline.authorizer.authorize(attributes).decision === 'allow';

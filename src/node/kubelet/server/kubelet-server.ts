@@ -18,6 +18,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
 import { serveRemoteCommand } from '../streaming/remote-command.js';
 import { servePortForward } from '../streaming/port-forward.js';
+import { NO_SUCH_METHOD } from '../../../client/node-calls/calls.js';
 import { attachToContainer } from './attach.js';
 import { sendLogs } from './container-logs.js';
 import { sendNodeView, type NodeViewDeps } from './node-views.js';
@@ -228,7 +229,7 @@ export class KubeletServer implements Service {
       this.transfers.add(request);
       return undefined;
     }
-    return text(response, 404, '404 page not found\n');
+    return text(response, 404, NO_SUCH_METHOD);
   }
 
   private async upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {

@@ -1,0 +1,277 @@
+/**
+ * Every method that skein adds to a node's kubelet port. The authorizer, the server, the client and the simulation all read this table.
+ *
+ * A row is a wire format that earlier releases speak: add rows and optional fields, and change nothing else. The part of a name before
+ * the dot is the capability that the called node needs. A node without it answers 404, which the client reports as `ERR_UNSUPPORTED`.
+ */
+import { OUTDATED_COPY_HEADER } from '../backups/volume-sources.js';
+import { TRASH_PATH } from '../storage/trash.js';
+import { ROLE_PATH } from '../workers/protocol.js';
+import type { NodeMethod } from './method.js';
+import { anything, flag, listOf, matching, number, optional, record, text } from './shapes.js';
+
+const [SECOND, MINUTE, MIB] = [1_000, 60_000, 2 ** 20];
+const USUAL = { silenceMs: 2 * MINUTE };
+const BYTES = 'application/octet-stream';
+const TAR = 'application/x-tar';
+
+const name = matching(/^[\w.-]{1,253}$/);
+const snapshot = { volume: name, number: matching(/^\d{1,15}\.\d{1,15}$/) };
+const byteCount = optional(matching(/^\d{1,15}$/));
+const claim = { namespace: text, claim: text };
+const difference = { id: text, base: optional(text) };
+
+const COPY = { deadline: USUAL, errors: { ERR_VOLUME_REFUSED: 409, ERR_POOL_FULL: 507 } } as const;
+const READS_VOLUME = { verb: 'get', resource: 'volumes', object: 'volume' } as const;
+const NFS = {
+  callers: { verb: 'create', resource: 'mounts', object: 'volume' },
+  parameters: { volume: name },
+  deadline: USUAL,
+} as const;
+const TERM = { term: 'skein-volume-term' } as const;
+const READS_IMAGE = { verb: 'get', resource: 'images', object: 'ref' } as const;
+const BLOB = { callers: 'peers', parameters: { digest: text } } as const;
+const ARCHIVE = {
+  callers: 'peers',
+  errors: { ERR_VOLUME_REFUSED: 409, ERR_UNUSABLE_ARCHIVE: 422, ERR_POOL_FULL: 507 },
+  // restic retries a target that does not answer for less than this, and nothing flows meanwhile.
+  deadline: { silenceMs: 20 * MINUTE },
+  ownConnection: true,
+} as const;
+const LINKED = {
+  callers: 'peers',
+  body: 'framed',
+  result: { json: anything },
+  maxBytes: MIB,
+  deadline: USUAL,
+} as const;
+const TRASH = { callers: 'peers', result: { json: anything }, errors: 'Status', deadline: USUAL } as const;
+const WORKER = { ...TRASH, callers: 'administrators' } as const;
+
+export const NODE_METHODS = {
+  /** The kubelet answers this itself. */
+  'kubelet.health': {
+    callers: 'anyone',
+    route: 'GET /healthz',
+    parameters: {},
+    result: {},
+    deadline: { answerMs: 8 * SECOND, silenceMs: 8 * SECOND },
+    ownConnection: true,
+  },
+
+  /** Lists the numbers of the complete snapshots of a volume. */
+  'volumes.list': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volumes/{volume}',
+    parameters: { volume: name },
+    result: { json: listOf(text) },
+  },
+  'volumes.read': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volumes/{volume}/{number}',
+    parameters: snapshot,
+    result: { stream: BYTES },
+  },
+  /** Sends the volume as it is now, as the only snapshot of `as`. */
+  'volumes.clone': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volumes/{volume}/as/{as}',
+    parameters: { volume: name, as: matching(/^clone-[\w.-]{1,253}$/) },
+    result: { stream: BYTES },
+  },
+  /** Succeeds when the snapshot is complete and on disk. */
+  'volumes.receive': {
+    ...COPY,
+    callers: { verb: 'update', resource: 'volumes', object: 'volume' },
+    route: 'PUT /skein/v1/volumes/{volume}/{number}',
+    parameters: snapshot,
+    body: 'data',
+    result: { status: 204 },
+  },
+
+  /** Succeeds once the node serves the volume. The term changes when the volume has moved. */
+  'nfs.prepare': { ...NFS, route: 'POST /skein/v1/nfs/{volume}', result: { headers: TERM } },
+  /** The two bodies are one TCP connection to the volume's NFS server. */
+  'nfs.connect': {
+    ...NFS,
+    route: 'POST /skein/v1/nfs/{volume}/connection',
+    body: 'duplex',
+    result: { stream: BYTES, headers: TERM },
+  },
+
+  'images.status': {
+    callers: READS_IMAGE,
+    route: 'GET /skein/images?ref&platform',
+    parameters: { ref: text, platform: optional(text) },
+    result: { json: record({ id: text, sizeBytes: number, allowed: optional(listOf(text)) }) },
+    deadline: { answerMs: 10 * SECOND, silenceMs: MINUTE },
+  },
+  /** Sends a `docker save` archive. The engine writes all of it to disk before the first byte. */
+  'images.save': {
+    callers: READS_IMAGE,
+    route: 'GET /skein/images/blob?ref',
+    parameters: { ref: text },
+    result: { stream: TAR },
+    deadline: { answerMs: 10 * SECOND, firstByteMs: 30 * MINUTE, silenceMs: MINUTE },
+  },
+
+  /** Sends the archive of the release that `skein upgrade` gave this node. */
+  'releases.read': {
+    callers: { verb: 'get', resource: 'archives' },
+    route: 'GET /skein/archives/{sha256}',
+    parameters: { sha256: matching(/^[0-9a-f]{64}$/) },
+    result: { stream: BYTES },
+    deadline: { silenceMs: MINUTE },
+  },
+
+  /** Succeeds once a new pod is in the node's packet filter. The handler checks that a worker announces only its own pods. */
+  'policy.announce': {
+    callers: { verb: 'create', resource: 'announcements' },
+    route: 'POST /skein/policy/pods',
+    parameters: { pod: record({ namespace: text, name: text, uid: text }), addresses: listOf(text) },
+    body: 'json',
+    result: { status: 204 },
+    maxBytes: 4_096,
+    deadline: { answerMs: SECOND, silenceMs: SECOND },
+  },
+
+  'blobs.has': {
+    ...BLOB,
+    route: 'HEAD /skein/registry/blobs/{digest}',
+    result: {},
+    deadline: { silenceMs: 5 * SECOND },
+  },
+  'blobs.read': {
+    ...BLOB,
+    route: 'GET /skein/registry/blobs/{digest}',
+    result: { stream: BYTES, headers: { size: 'content-length' } },
+    deadline: { silenceMs: MINUTE },
+  },
+  /** Succeeds when the blob is synced to disk. */
+  'blobs.write': {
+    ...BLOB,
+    route: 'PUT /skein/registry/blobs/{digest}',
+    parameters: { digest: text, size: byteCount },
+    headers: { size: 'content-length' },
+    body: 'data',
+    result: { status: 201 },
+    deadline: { silenceMs: 5 * MINUTE },
+  },
+
+  /** Sends a volume's files as a tar archive. */
+  'archives.save': {
+    ...ARCHIVE,
+    route: 'GET /skein/v1/volume-archives/{volume}',
+    parameters: { volume: name, orOutdated: optional(text) },
+    headers: { orOutdated: OUTDATED_COPY_HEADER },
+    result: { stream: TAR },
+  },
+  /** Succeeds when all files are on disk. The warning says how the volume differs from the archive. */
+  'archives.load': {
+    ...ARCHIVE,
+    route: 'PUT /skein/v1/volume-archives/{volume}',
+    parameters: { volume: name, archiveBytes: byteCount, volumeBytes: byteCount, isDirectory: optional(text) },
+    headers: { archiveBytes: 'skein-archive-bytes', volumeBytes: 'skein-volume-bytes', isDirectory: 'skein-directory' },
+    body: 'data',
+    result: { status: 204, headers: { warning: 'warning' } },
+  },
+
+  /** Saves a volume of the called peer to the target of a running backup. A failure is part of the result. */
+  'backups.save': {
+    callers: 'peers',
+    route: 'POST /skein/v1/volume-backups',
+    parameters: { ...claim, id: text, schedule: text, volume: name, orOutdated: optional(flag) },
+    body: 'json',
+    result: { json: record({ part: anything, error: optional(text), unable: optional(flag) }) },
+    maxBytes: 8_192,
+    deadline: { ...USUAL, heartbeatMs: 15 * SECOND },
+    ownConnection: true,
+  },
+
+  // The copies of protected volumes for a linked cluster; `copy-store.ts` describes each operation.
+  'linkedVolumes.list': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/list',
+    parameters: claim,
+    result: { json: listOf(record({ id: text, ageMs: number })) },
+  },
+  'linkedVolumes.take': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/take',
+    parameters: { ...claim, volume: text, id: text, have: listOf(text), isFinal: flag },
+    result: { json: record(difference) },
+  },
+  'linkedVolumes.send': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/send',
+    parameters: { ...claim, ...difference },
+    result: { stream: BYTES },
+  },
+  'linkedVolumes.receive': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/receive',
+    parameters: { ...claim, ...difference, ageMs: number, bytes: number },
+  },
+  'linkedVolumes.confirm': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/confirm',
+    parameters: { ...claim, id: text, ageMs: number },
+  },
+  'linkedVolumes.restore': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/restore',
+    parameters: { ...claim, volume: text, bytes: number },
+  },
+  'linkedVolumes.retain': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-volumes/retain',
+    parameters: { namespace: text, claims: listOf(text) },
+  },
+  /** Pulls an image for a standby namespace. The secrets are `.dockerconfigjson` texts. */
+  'linkedImages.pull': {
+    ...LINKED,
+    route: 'POST /skein/v1/linked-images/pull',
+    parameters: { namespace: text, reference: text, pullSecrets: listOf(text) },
+  },
+
+  // The methods below are called for a user, by an API server that forwards the request.
+  'trash.list': { ...TRASH, route: `GET ${TRASH_PATH}`, parameters: {} },
+  /** Makes an entry the volume of a claim that waits for it on this node. */
+  'trash.restore': {
+    ...TRASH,
+    route: `POST ${TRASH_PATH}/{id}?namespace&claim`,
+    parameters: { id: name, ...claim },
+  },
+  'trash.purge': { ...TRASH, route: `DELETE ${TRASH_PATH}/{id}`, parameters: { id: name } },
+
+  'logs.read': {
+    callers: 'peers',
+    route: 'GET /podLogs?namespace&labelSelector&container&sinceTime&tailLines&follow',
+    parameters: {
+      namespace: optional(text),
+      labelSelector: optional(text),
+      container: optional(text),
+      sinceTime: optional(text),
+      tailLines: optional(text),
+      follow: optional(text),
+    },
+    result: { stream: 'text/plain; charset=utf-8' },
+    deadline: USUAL,
+  },
+
+  'worker.upgradeState': { ...WORKER, route: 'GET /skein/v1/upgrade', parameters: {} },
+  /** The data is the release's archive, unless `from` names a peer that has it. */
+  'worker.upgrade': {
+    ...WORKER,
+    route: 'POST /skein/v1/upgrade?sha256&from',
+    parameters: { sha256: text, from: optional(text) },
+    body: 'data',
+  },
+  /** The data is a join token for a peer. */
+  'worker.promote': { ...WORKER, route: `POST ${ROLE_PATH}`, parameters: {}, body: 'data' },
+} as const satisfies Record<string, NodeMethod>;
+
+export type MethodName = keyof typeof NODE_METHODS;
