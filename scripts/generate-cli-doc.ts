@@ -55,7 +55,9 @@ async function sectionsOf(words: readonly string[]): Promise<string[]> {
   const sections = [
     `${words.length > 1 ? '###' : '##'} ${['skein', ...words].join(' ')}\n\n\`\`\`\n${shown.trim()}\n\`\`\`\n`,
   ];
-  for (const [, name = ''] of (help.split('\nCommands:\n')[1] ?? '').matchAll(/^ {2}([a-z-]+)/gm)) {
+  // Commands follow the options, under one heading or several.
+  const commands = help.split(/^(?:Options|Commands):$/m).at(-1) ?? '';
+  for (const [, name = ''] of commands.matchAll(/^ {2}([a-z][a-z-]*)/gm)) {
     if (name !== 'help') sections.push(...(await sectionsOf([...words, name])));
   }
   return sections;

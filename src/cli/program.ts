@@ -18,115 +18,134 @@ interface Entry {
   readonly load: () => Promise<{ readonly configure: Configure }>;
 }
 
-const COMMANDS: readonly Entry[] = [
-  { name: 'install', summary: 'Install the agent as a systemd service', load: () => import('./commands/install.js') },
-  { name: 'check', summary: 'Run preflight checks', load: () => import('./commands/check.js') },
-  { name: 'agent', summary: 'Run the agent in the foreground', load: () => import('./commands/agent.js') },
-  { name: 'ui', summary: 'Open the dashboard, signed in', load: () => import('./commands/ui.js') },
-  { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
-  { name: 'token', summary: 'Create, list and revoke join tokens', load: () => import('./commands/token.js') },
-  { name: 'peer', summary: 'List, remove, promote and demote peers', load: () => import('./commands/peer.js') },
-  { name: 'rotate', summary: "Replace the cluster's keys", load: () => import('./commands/rotate.js') },
-  { name: 'link', summary: 'Link this cluster to other clusters', load: () => import('./commands/link.js') },
-  {
-    name: 'kubeconfig',
-    summary: 'Print the kubeconfig of the administrator',
-    load: () => import('./commands/kubeconfig.js'),
-  },
-  {
-    name: 'status',
-    summary: 'Show peers, roles and the state of the cluster',
-    load: () => import('./commands/status.js'),
-  },
-  {
-    name: 'protect',
-    summary: 'Keep a namespace ready to run in a linked cluster',
-    load: () => import('./commands/protect.js'),
-  },
-  { name: 'unprotect', summary: 'End the protection of a namespace', load: () => import('./commands/unprotect.js') },
-  {
-    name: 'move',
-    summary: 'Move a protected namespace to the other cluster',
-    load: () => import('./commands/move.js'),
-  },
-  {
-    name: 'image',
-    summary: 'Make container images available to every node',
-    load: () => import('./commands/image.js'),
-  },
-  { name: 'up', summary: 'Deploy a Compose project', load: () => import('./commands/up.js') },
-  { name: 'down', summary: 'Remove a Compose project', load: () => import('./commands/down.js') },
-  { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
-  { name: 'get', summary: 'Show objects', load: () => import('./commands/get.js') },
-  { name: 'describe', summary: 'Show one or more objects in detail', load: () => import('./commands/describe.js') },
-  {
-    name: 'history',
-    summary: 'Show who changed which fields of an object',
-    load: () => import('./commands/history.js'),
-  },
-  {
-    name: 'conflicts',
-    summary: 'Show merge conflicts from network partitions, with both values',
-    load: () => import('./commands/conflicts.js'),
-  },
-  {
-    name: 'diff',
-    summary: 'Show how an object changed since a revision or time',
-    load: () => import('./commands/diff.js'),
-  },
-  {
-    name: 'chaos',
-    summary: 'Inject faults into peers and report how the cluster responds',
-    load: () => import('./commands/chaos.js'),
-  },
-  {
-    name: 'backup',
-    summary: 'Back up all objects of the cluster to a file',
-    load: () => import('./commands/backup.js'),
-  },
-  {
-    name: 'restore',
-    summary: 'Restore a backup into a data directory',
-    load: () => import('./commands/restore.js'),
-  },
-  {
-    name: 'volume',
-    summary: 'Back up and restore the data of volumes, and manage their trash',
-    load: () => import('./commands/volume.js'),
-  },
-  {
-    name: 'store',
-    summary: 'Verify, dump or encrypt the store of a stopped agent',
-    load: () => import('./commands/store.js'),
-  },
-  { name: 'logs', summary: 'Print the logs of a container', load: () => import('./commands/logs.js') },
-  { name: 'exec', summary: 'Run a command in a container', load: () => import('./commands/exec.js') },
-  { name: 'scale', summary: 'Set the number of replicas', load: () => import('./commands/scale.js') },
-  { name: 'rollout', summary: 'Manage a rollout', load: () => import('./commands/rollout.js') },
-  { name: 'delete', summary: 'Delete objects', load: () => import('./commands/delete.js') },
-  {
-    name: 'reset',
-    summary: 'Leave the cluster and delete the data on this machine',
-    load: () => import('./commands/reset.js'),
-  },
-  {
-    name: 'uninstall',
-    summary: 'Remove skein from this machine',
-    load: () => import('./commands/uninstall.js'),
-  },
-  {
-    name: 'upgrade',
-    summary: 'Upgrade all peers, one at a time',
-    load: () => import('./commands/upgrade.js'),
-  },
-  {
-    name: 'cluster',
-    summary: 'Run local clusters for development and tests',
-    load: () => import('./commands/cluster.js'),
-  },
-  { name: 'completion', summary: 'Print a shell completion script', load: () => import('./commands/completion.js') },
-  { name: 'version', summary: 'Print the versions of client and server', load: () => import('./commands/version.js') },
-];
+const OTHER_COMMANDS = 'Other commands:';
+
+/** The commands under their headings in `skein --help`. */
+const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
+  'Set up a machine:': [
+    { name: 'install', summary: 'Install the agent as a systemd service', load: () => import('./commands/install.js') },
+    { name: 'check', summary: 'Run preflight checks', load: () => import('./commands/check.js') },
+    { name: 'agent', summary: 'Run the agent in the foreground', load: () => import('./commands/agent.js') },
+    {
+      name: 'reset',
+      summary: 'Leave the cluster and delete the data on this machine',
+      load: () => import('./commands/reset.js'),
+    },
+    { name: 'uninstall', summary: 'Remove skein from this machine', load: () => import('./commands/uninstall.js') },
+  ],
+  'Deploy applications:': [
+    { name: 'up', summary: 'Deploy a Compose project', load: () => import('./commands/up.js') },
+    { name: 'down', summary: 'Remove a Compose project', load: () => import('./commands/down.js') },
+    { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
+    { name: 'scale', summary: 'Set the number of replicas', load: () => import('./commands/scale.js') },
+    { name: 'rollout', summary: 'Manage a rollout', load: () => import('./commands/rollout.js') },
+    { name: 'delete', summary: 'Delete objects', load: () => import('./commands/delete.js') },
+    {
+      name: 'image',
+      summary: 'Make container images available to every node',
+      load: () => import('./commands/image.js'),
+    },
+  ],
+  'Inspect and debug:': [
+    {
+      name: 'status',
+      summary: 'Show peers, roles and the state of the cluster',
+      load: () => import('./commands/status.js'),
+    },
+    { name: 'ui', summary: 'Open the dashboard, signed in', load: () => import('./commands/ui.js') },
+    { name: 'get', summary: 'Show objects', load: () => import('./commands/get.js') },
+    { name: 'describe', summary: 'Show one or more objects in detail', load: () => import('./commands/describe.js') },
+    { name: 'logs', summary: 'Print the logs of a container', load: () => import('./commands/logs.js') },
+    { name: 'exec', summary: 'Run a command in a container', load: () => import('./commands/exec.js') },
+    {
+      name: 'history',
+      summary: 'Show who changed which fields of an object',
+      load: () => import('./commands/history.js'),
+    },
+    {
+      name: 'diff',
+      summary: 'Show how an object changed since a revision or time',
+      load: () => import('./commands/diff.js'),
+    },
+    {
+      name: 'conflicts',
+      summary: 'Show merge conflicts from network partitions, with both values',
+      load: () => import('./commands/conflicts.js'),
+    },
+  ],
+  'Manage the cluster:': [
+    { name: 'token', summary: 'Create, list and revoke join tokens', load: () => import('./commands/token.js') },
+    { name: 'peer', summary: 'List, remove, promote and demote peers', load: () => import('./commands/peer.js') },
+    {
+      name: 'upgrade',
+      summary: 'Upgrade all peers and workers, with automatic rollback',
+      load: () => import('./commands/upgrade.js'),
+    },
+    { name: 'rotate', summary: "Replace the cluster's keys", load: () => import('./commands/rotate.js') },
+    {
+      name: 'kubeconfig',
+      summary: 'Print the kubeconfig of the administrator',
+      load: () => import('./commands/kubeconfig.js'),
+    },
+    { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
+  ],
+  'Back up and restore:': [
+    {
+      name: 'backup',
+      summary: 'Back up the cluster to a file, or on a schedule to S3 or SFTP',
+      load: () => import('./commands/backup.js'),
+    },
+    {
+      name: 'restore',
+      summary: 'Restore a whole cluster from a backup, into a data directory',
+      load: () => import('./commands/restore.js'),
+    },
+    {
+      name: 'volume',
+      summary: 'Back up and restore the data of volumes, and manage their trash',
+      load: () => import('./commands/volume.js'),
+    },
+    {
+      name: 'store',
+      summary: 'Verify, dump or encrypt the store of a stopped agent',
+      load: () => import('./commands/store.js'),
+    },
+  ],
+  'Fail over between clusters:': [
+    { name: 'link', summary: 'Link this cluster to other clusters', load: () => import('./commands/link.js') },
+    {
+      name: 'protect',
+      summary: 'Keep a namespace ready to run in a linked cluster',
+      load: () => import('./commands/protect.js'),
+    },
+    { name: 'unprotect', summary: 'End the protection of a namespace', load: () => import('./commands/unprotect.js') },
+    {
+      name: 'move',
+      summary: 'Move a protected namespace to the other cluster',
+      load: () => import('./commands/move.js'),
+    },
+  ],
+  'Develop and test:': [
+    {
+      name: 'cluster',
+      summary: 'Run local clusters for development and tests',
+      load: () => import('./commands/cluster.js'),
+    },
+    {
+      name: 'chaos',
+      summary: 'Inject faults into peers and report how the cluster responds',
+      load: () => import('./commands/chaos.js'),
+    },
+  ],
+  [OTHER_COMMANDS]: [
+    { name: 'completion', summary: 'Print a shell completion script', load: () => import('./commands/completion.js') },
+    {
+      name: 'version',
+      summary: 'Print the versions of client and server',
+      load: () => import('./commands/version.js'),
+    },
+  ],
+};
 
 /** The width of help texts, whatever the terminal: they are compared in tests and pasted into documents. */
 const HELP_WIDTH = 120;
@@ -165,10 +184,11 @@ function usageOf(error: CommanderError): UsageError {
 
 async function buildProgram(args: readonly string[], context: CliContext): Promise<Command> {
   const program = new Command('skein')
-    .description('A peer-to-peer Kubernetes-API cluster: start `skein agent` on each machine, talk to any of them.')
+    .description('A peer-to-peer Kubernetes-API cluster: run `skein install` on each machine, and talk to any peer.')
     .exitOverride()
     .showSuggestionAfterError(true)
     .helpOption('-h, --help', 'Show help')
+    .commandsGroup(OTHER_COMMANDS)
     .helpCommand('help [command]', 'Show help for a command')
     .version(await packageVersion(), '--version', 'Print the version of this program')
     .configureHelp({ helpWidth: HELP_WIDTH, showGlobalOptions: false })
@@ -179,9 +199,11 @@ async function buildProgram(args: readonly string[], context: CliContext): Promi
     });
   const words = args.filter((arg) => !arg.startsWith('-'));
   const asked = words[0] === 'help' ? words[1] : words[0];
-  for (const { name, summary, load } of COMMANDS) {
-    const command = program.command(name).description(summary);
-    if (name === asked) (await load()).configure(command, context);
+  for (const [heading, entries] of Object.entries(GROUPS)) {
+    for (const { name, summary, load } of entries) {
+      const command = program.command(name).description(summary).helpGroup(heading);
+      if (name === asked) (await load()).configure(command, context);
+    }
   }
   return program;
 }

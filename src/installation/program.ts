@@ -13,7 +13,7 @@ export class InvalidReleaseError extends Error {
   readonly code = 'ERR_NO_PROGRAM';
 }
 
-/** `0.1.0-1a2b3c4d`: the version, and what tells two builds of one version apart. */
+/** `0.2.0-1a2b3c4d`: the version, and what tells two builds of one version apart. */
 export async function buildOf(root: string): Promise<string> {
   const id = await readFile(join(root, 'bundle/build'), 'utf8').catch(() => undefined);
   const about = await readFile(join(root, 'package.json'), 'utf8').catch(() => undefined);

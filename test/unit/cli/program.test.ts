@@ -18,50 +18,64 @@ describe('the command line', () => {
       out,
       `Usage: skein [options] [command]
 
-A peer-to-peer Kubernetes-API cluster: start \`skein agent\` on each machine, talk to any of them.
+A peer-to-peer Kubernetes-API cluster: run \`skein install\` on each machine, and talk to any peer.
 
 Options:
   --version       Print the version of this program
   -h, --help      Show help
 
-Commands:
+Set up a machine:
   install         Install the agent as a systemd service
   check           Run preflight checks
   agent           Run the agent in the foreground
-  ui              Open the dashboard, signed in
-  login           Sign in with an OIDC identity provider
-  token           Create, list and revoke join tokens
-  peer            List, remove, promote and demote peers
-  rotate          Replace the cluster's keys
-  link            Link this cluster to other clusters
-  kubeconfig      Print the kubeconfig of the administrator
-  status          Show peers, roles and the state of the cluster
-  protect         Keep a namespace ready to run in a linked cluster
-  unprotect       End the protection of a namespace
-  move            Move a protected namespace to the other cluster
-  image           Make container images available to every node
+  reset           Leave the cluster and delete the data on this machine
+  uninstall       Remove skein from this machine
+
+Deploy applications:
   up              Deploy a Compose project
   down            Remove a Compose project
   apply           Create or update objects from manifests
-  get             Show objects
-  describe        Show one or more objects in detail
-  history         Show who changed which fields of an object
-  conflicts       Show merge conflicts from network partitions, with both values
-  diff            Show how an object changed since a revision or time
-  chaos           Inject faults into peers and report how the cluster responds
-  backup          Back up all objects of the cluster to a file
-  restore         Restore a backup into a data directory
-  volume          Back up and restore the data of volumes, and manage their trash
-  store           Verify, dump or encrypt the store of a stopped agent
-  logs            Print the logs of a container
-  exec            Run a command in a container
   scale           Set the number of replicas
   rollout         Manage a rollout
   delete          Delete objects
-  reset           Leave the cluster and delete the data on this machine
-  uninstall       Remove skein from this machine
-  upgrade         Upgrade all peers, one at a time
+  image           Make container images available to every node
+
+Inspect and debug:
+  status          Show peers, roles and the state of the cluster
+  ui              Open the dashboard, signed in
+  get             Show objects
+  describe        Show one or more objects in detail
+  logs            Print the logs of a container
+  exec            Run a command in a container
+  history         Show who changed which fields of an object
+  diff            Show how an object changed since a revision or time
+  conflicts       Show merge conflicts from network partitions, with both values
+
+Manage the cluster:
+  token           Create, list and revoke join tokens
+  peer            List, remove, promote and demote peers
+  upgrade         Upgrade all peers and workers, with automatic rollback
+  rotate          Replace the cluster's keys
+  kubeconfig      Print the kubeconfig of the administrator
+  login           Sign in with an OIDC identity provider
+
+Back up and restore:
+  backup          Back up the cluster to a file, or on a schedule to S3 or SFTP
+  restore         Restore a whole cluster from a backup, into a data directory
+  volume          Back up and restore the data of volumes, and manage their trash
+  store           Verify, dump or encrypt the store of a stopped agent
+
+Fail over between clusters:
+  link            Link this cluster to other clusters
+  protect         Keep a namespace ready to run in a linked cluster
+  unprotect       End the protection of a namespace
+  move            Move a protected namespace to the other cluster
+
+Develop and test:
   cluster         Run local clusters for development and tests
+  chaos           Inject faults into peers and report how the cluster responds
+
+Other commands:
   completion      Print a shell completion script
   version         Print the versions of client and server
   help [command]  Show help for a command

@@ -19,6 +19,10 @@ describe('docs/configuration.md', () => {
     }
   });
 
+  it('gives every number a range that makes sense', () => {
+    assert.doesNotMatch(document, new RegExp(String(Number.MAX_SAFE_INTEGER)));
+  });
+
   it('does not depend on the machine that made it', () => {
     const row = document.split('\n').find((line) => line.startsWith('| `name` |'));
     assert.match(row ?? '', /the host name/);
