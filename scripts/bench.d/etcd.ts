@@ -10,7 +10,7 @@ import { connect, type ClientHttp2Session } from 'node:http2';
 import { dirname, join } from 'node:path';
 import { run } from '../../test/e2e/harness/command.js';
 import type { Lab } from '../../test/e2e/harness/lab.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 
 export async function etcdInstalled(): Promise<boolean> {
   return (await run('sh', ['-c', 'command -v etcd'])).code === 0;

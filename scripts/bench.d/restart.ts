@@ -1,7 +1,7 @@
 /** An agent with thirty pods on its node ends and starts on a busy machine: until its API answers, and its node's part works. */
 import { spawn } from 'node:child_process';
 import { cpus } from 'node:os';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { median, round, type Bench, type Context, type Figure } from './bench.js';
 import { deployment, DEPLOYMENTS, isRunning, openCluster, PodWatch, settle } from './hosts.js';
 

@@ -1,7 +1,7 @@
 /** Requests through an Ingress at two nodes and the NodePort of a third while its Deployment is updated and a node is drained: how many fail, and how long they wait. */
 import { loadImages, HELPER_IMAGE } from '../../test/conformance/clusters/helper/images.js';
 import { HttpLoad } from '../../test/e2e/harness/http-load.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { quantile, round, type Bench, type Context, type Figure } from './bench.js';
 import { DEPLOYMENTS, HOSTS, openCluster } from './hosts.js';
 

@@ -6,7 +6,7 @@ import { Cluster } from '../../test/e2e/harness/cluster.js';
 import { HttpLoad } from '../../test/e2e/harness/http-load.js';
 import { THREE_SITES } from '../../test/e2e/harness/lab.js';
 import { PODS, Sites } from '../../test/e2e/harness/sites.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { Database } from '../chaos.d/database.js';
 import { postgres } from '../chaos.d/postgres.js';
 import { median, round, type Bench, type Context, type Figure } from './bench.js';

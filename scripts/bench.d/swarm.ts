@@ -3,7 +3,7 @@ import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../test/e2e/harness/command.js';
 import type { Lab } from '../../test/e2e/harness/lab.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { SLEEP } from './hosts.js';
 
 /** Between two looks at the tasks, in milliseconds (there is no watch on them). */

@@ -3,7 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { findProgram } from '../../test/e2e/harness/find-program.js';
 import type { Lab } from '../../test/e2e/harness/lab.js';
 import type { Sites } from '../../test/e2e/harness/sites.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { median, round, type Context, type Figure } from './bench.js';
 
 type Path = 'wireguard' | 'direct';

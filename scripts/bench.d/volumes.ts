@@ -7,7 +7,7 @@
 import { closeSync, fdatasyncSync, fsyncSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 import { must } from '../../test/e2e/harness/command.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { median, round, type Bench, type Context, type Figure } from './bench.js';
 import { HOSTS, openCluster, settle } from './hosts.js';
 

@@ -12,7 +12,7 @@ import { ALLOCATOR } from '../../src/host/frugal-memory.js';
 import { MAIN } from '../../test/e2e/harness/agent.js';
 import { Cluster } from '../../test/e2e/harness/cluster.js';
 import { must } from '../../test/e2e/harness/command.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { quantile, round, type Bench, type Context, type Figure } from './bench.js';
 import { SteadyLoad } from './load.js';
 import { CONFIG_MAP, skeinSenders } from './writes.js';

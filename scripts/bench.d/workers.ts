@@ -10,7 +10,7 @@ import type { Agent } from '../../test/e2e/harness/agent.js';
 import type { Api, Json } from '../../test/e2e/harness/api.js';
 import { Cluster } from '../../test/e2e/harness/cluster.js';
 import { Sites, webPod } from '../../test/e2e/harness/sites.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
 import { compiled } from './compiled.js';
 import { addressOf, nameOf } from './hollow-kubelets.js';

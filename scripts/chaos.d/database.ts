@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 import { run } from '../../test/e2e/harness/command.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { postgres } from './postgres.js';
 import { rowsFile } from './rows-file.js';
 

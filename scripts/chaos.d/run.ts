@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Api } from '../../test/e2e/harness/api.js';
 import { HttpLoad } from '../../test/e2e/harness/http-load.js';
-import { eventually } from '../../test/e2e/harness/wait.js';
+import { eventually } from '../../test/support/eventually.js';
 import { Database, type Engine } from './database.js';
 import { identical, listPaths } from './convergence.js';
 import { APPENDS, Ledger, LEASE, SHARED, type Judgement, type ShownState } from './ledger.js';

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { useCluster } from './harness/cluster.js';
 import { kubectl } from './harness/kubectl.js';
 import { note } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 describe('machines that move', function () {
   this.timeout(180_000);

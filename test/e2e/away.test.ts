@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Api, Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { note } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 /** Longer than pods tolerate a lost node, in milliseconds. */
 const AWAY_MS = 7_000;

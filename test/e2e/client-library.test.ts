@@ -21,7 +21,7 @@ import {
   type V1Status,
 } from '@kubernetes/client-node';
 import { useCluster } from './harness/cluster.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const NAMESPACE = 'default';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
 import { kubectlOf, outerKubectlVersions } from './harness/kubectl.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { loudlySkipped } from './harness/report.js';
 
 const VERSIONS = outerKubectlVersions('1.27', '1.28', '1.29', '1.30', '1.31', '1.32', '1.33', '1.34', '1.35', '1.36');

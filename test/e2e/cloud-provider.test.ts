@@ -7,7 +7,7 @@ import type { Api, Json } from './harness/api.js';
 import { kubectl } from './harness/kubectl.js';
 import { ADDRESS, localAgents, type LocalAgent } from './harness/local-agent.js';
 import { MAIN } from './harness/program.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PATIENCE_MS = 60_000;
 const UNINITIALIZED = 'node.cloudprovider.kubernetes.io/uninitialized';

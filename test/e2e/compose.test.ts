@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { useCluster } from './harness/cluster.js';
 import { useProject } from './harness/compose.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const compose = (store: string, extra = '') => `name: shop
 services:

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PODS = '/api/v1/namespaces/default/pods';
 const WAIT_MS = 60_000;

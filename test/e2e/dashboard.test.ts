@@ -6,7 +6,7 @@ import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 /** Pods end at once when they are told to. */
 const SHOP = `

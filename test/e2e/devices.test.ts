@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import { TestDevicePlugin, TestDraDriver } from '../unit/node/devices/plugins.js';
 import { useCluster } from './harness/cluster.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const DRIVER = 'dra.example.com';
 const CDI_KIND = `k8s.example.com/test${process.pid}`;

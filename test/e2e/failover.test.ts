@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Answer, Api, Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { describeGets, HttpLoad } from './harness/http-load.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { describeFailures, WriteLoad, type WriteReport } from './harness/write-load.js';
 import { note } from './harness/report.js';
 

@@ -6,7 +6,7 @@ import { Drill } from '../../scripts/chaos.d/federation/drill.js';
 import { BACKENDS, rowsIn } from '../../scripts/chaos.d/federation/shop.js';
 import { useFederation } from './harness/federation.js';
 import { note } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 describe('a site that a linked cluster protects', function () {
   this.timeout(600_000);

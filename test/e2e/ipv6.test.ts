@@ -4,7 +4,7 @@ import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
 import { note } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const NAMESPACE = 'six';
 const PODS = `/api/v1/namespaces/${NAMESPACE}/pods`;

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Api } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run, type Result } from './harness/command.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 describe('joining a cluster', function () {
   this.timeout(180_000);

@@ -14,7 +14,7 @@ import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
 import { kubectlOf, outerKubectlVersions } from './harness/kubectl.js';
 import { loudlySkipped } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const STREAMING = outerKubectlVersions('1.27', '1.30', '1.33');
 const NEWEST = STREAMING.at(-1) ?? '';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Lab, noHostsReason } from './harness/lab.js';
 import { loudlySkipped } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { commandLine, MAIN } from './harness/program.js';
 
 const FILE = (folder: string) => `

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { useCluster } from './harness/cluster.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 describe('one of two machines', function () {
   this.timeout(180_000);

@@ -1,7 +1,7 @@
 /** A Service across two clusters with the same pod and Service ranges. Only `west` can be dialled: `east` is behind a NAT. */
 import assert from 'node:assert/strict';
 import { useFederation, type Member } from './harness/federation.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const URL = 'http://web.default.svc.clusterset.local/';

@@ -1,7 +1,7 @@
 /** Forming a cluster where the machines cannot all reach each other. No pods run, so the agents use the fake runtime. */
 import assert from 'node:assert/strict';
 import { useCluster, type Cluster } from './harness/cluster.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const FAKE = ['--runtime', 'fake'];
 

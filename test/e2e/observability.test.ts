@@ -11,7 +11,7 @@ import { useCluster, type Cluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
 import { ROOT } from './harness/lab.js';
 import { loudlySkipped } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PODS = '/api/v1/namespaces/default/pods';
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';

@@ -6,7 +6,7 @@ import type { EndpointSlice } from '../../src/api/types/discovery-v1.js';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import { useCluster } from './harness/cluster.js';
 import { openRegistry } from './harness/registry.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { run } from './harness/command.js';
 
 const pod = (name: string, spec: string, container: string) => `

@@ -1,7 +1,7 @@
 /** NetworkPolicies between pods of two hosts, as users meet them: through a Service, with probes and short jobs. */
 import assert from 'node:assert/strict';
 import { useCluster } from './harness/cluster.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { note } from './harness/report.js';
 
 const POLICIES = '/apis/networking.k8s.io/v1/namespaces/default/networkpolicies';

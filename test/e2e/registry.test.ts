@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PATIENCE_MS = 90_000;
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import type { Json } from './harness/api.js';
 import { MAIN } from './harness/program.js';
 

@@ -32,7 +32,7 @@ import { ADDRESS, localAgents, type LocalAgent } from './harness/local-agent.js'
 import { MAIN } from './harness/program.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 120_000;
 /** Between the requests of one writer. */

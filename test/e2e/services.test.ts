@@ -4,7 +4,7 @@ import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
 import { describeGets, HttpLoad } from './harness/http-load.js';
 import { defaultKubectl } from './harness/kubectl.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const HOSTS = [1, 2, 3];
 const APP = 'app%3Dweb';

@@ -1,7 +1,7 @@
 /** A cluster of two machines, one of which dies. */
 import assert from 'node:assert/strict';
 import { useCluster } from './harness/cluster.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { describeFailures, WriteLoad } from './harness/write-load.js';
 import { note } from './harness/report.js';
 

@@ -8,7 +8,7 @@ import { ConfigMapWatch } from './harness/config-map-watch.js';
 import { localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { describeFailures, WriteLoad } from './harness/write-load.js';
 import { makeNextBuild } from './upgrade/next-build.js';
 import { MAIN as THIS_BUILD } from './harness/program.js';

@@ -5,7 +5,7 @@ import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { loudlySkipped, note } from './harness/report.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 import { loopbackAddressOf, SERVER_PORT, TUNNEL_PORT } from '../../src/node/volumes/nfs/plan.js';
 
 const CLAIM = '/api/v1/namespaces/default/persistentvolumeclaims/data-database-0';

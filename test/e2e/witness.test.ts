@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MAIN } from './harness/program.js';
 import { localAgents, type LocalAgent } from './harness/local-agent.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/default/leases';
 

@@ -5,7 +5,7 @@ import { useCluster } from './harness/cluster.js';
 import { THREE_SITES } from './harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, WEB_PORT, webPod } from './harness/sites.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from './harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const DEFAULT = '/api/v1/namespaces/default';

@@ -10,7 +10,7 @@ import { buffer, text } from 'node:stream/consumers';
 import { must } from '../e2e/harness/command.js';
 import { localAgents, startTogether } from '../e2e/harness/local-agent.js';
 import { MAIN } from '../e2e/harness/program.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const QEMU = 'qemu-aarch64';
 /** Of Debian's libc6-arm64-cross and libstdc++6-arm64-cross. */

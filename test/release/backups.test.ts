@@ -16,7 +16,7 @@ import { must } from '../e2e/harness/command.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { dump } from '../e2e/harness/report.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const RCLONE = process.env['RCLONE'] ?? 'rclone';
 const PATIENCE_MS = 240_000;

@@ -8,7 +8,7 @@ import { unmountBelow } from '../../src/node/volumes/mounts.js';
 import { VOLUME_TAKEOVER_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 90_000;
 const [WORKER, SPARE] = [3, 4];

@@ -6,7 +6,7 @@ import { must } from '../e2e/harness/command.js';
 import { useProject } from '../e2e/harness/compose.js';
 import { describeGets, HttpLoad } from '../e2e/harness/http-load.js';
 import { ROOT } from '../e2e/harness/lab.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const FILES = {
   'compose.yaml': `name: notes

@@ -10,7 +10,7 @@ import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { dump } from '../e2e/harness/report.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PATIENCE_MS = 120_000;
 const SYSTEM_MAPS = '/api/v1/namespaces/kube-system/configmaps';

@@ -6,7 +6,7 @@ import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { commandLine, MAIN } from '../e2e/harness/program.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const NAMESPACE = '/api/v1/namespaces/default';
 

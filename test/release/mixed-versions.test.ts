@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { Json } from '../e2e/harness/api.js';
 import { localAgents, type LocalAgent } from '../e2e/harness/local-agent.js';
 import { MAIN } from '../e2e/harness/program.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PREVIOUS = process.env['SKEIN_PREVIOUS_PROGRAM'] ?? assert.fail('run this with scripts/release-check upgrade');
 /** Pods stay on a node whose agent restarts, however busy this machine is. */

@@ -4,7 +4,7 @@ import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { THREE_SITES } from '../e2e/harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, webPod } from '../e2e/harness/sites.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const CLAIMS = '/api/v1/namespaces/default/persistentvolumeclaims';

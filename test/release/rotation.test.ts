@@ -8,7 +8,7 @@ import { must, run } from '../e2e/harness/command.js';
 import { localAgents, startTogether, type LocalAgent } from '../e2e/harness/local-agent.js';
 import { MAIN } from '../e2e/harness/program.js';
 import { dump } from '../e2e/harness/report.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const PREVIOUS = process.env['SKEIN_PREVIOUS_PROGRAM'] ?? assert.fail('run this with scripts/release-check upgrade');
 const ROTATE = ['rotate', '--yes', '--grace', '0s'];

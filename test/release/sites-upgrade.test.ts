@@ -9,7 +9,7 @@ import { must } from '../e2e/harness/command.js';
 import { ROOT, THREE_SITES } from '../e2e/harness/lab.js';
 import { commandLine, MAIN } from '../e2e/harness/program.js';
 import { PODS, Sites } from '../e2e/harness/sites.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const RELEASE = join(MAIN, '../../..');
 const SERVICE = join(ROOT, 'scripts/release-check.d/lab-service');

@@ -11,7 +11,7 @@ import { useCluster } from '../e2e/harness/cluster.js';
 import { THREE_SITES } from '../e2e/harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, WEB_PORT } from '../e2e/harness/sites.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 120_000;
 

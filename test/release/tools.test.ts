@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { must, run } from '../e2e/harness/command.js';
 import { localAgents, startTogether, type LocalAgent } from '../e2e/harness/local-agent.js';
 import { MAIN } from '../e2e/harness/program.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const TOOLS = process.env['SKEIN_TOOLS'] ?? assert.fail('run this with scripts/release-check tools');
 const FILES = fileURLToPath(new URL('../../scripts/release-check.d/', import.meta.url));

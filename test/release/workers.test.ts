@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { PAGE_TEXT, PODS, Sites, WEB_PORT, webPod } from '../e2e/harness/sites.js';
-import { eventually } from '../e2e/harness/wait.js';
+import { eventually } from '../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const WORKER = 4;

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Json } from '../../../test/e2e/harness/api.js';
 import type { Federation, Member } from '../../../test/e2e/harness/federation.js';
-import { eventually } from '../../../test/e2e/harness/wait.js';
+import { eventually } from '../../../test/support/eventually.js';
 import {
   providerSecret,
   startNameServer,

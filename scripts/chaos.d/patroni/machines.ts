@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { Agent } from '../../../test/e2e/harness/agent.js';
 import { Cluster } from '../../../test/e2e/harness/cluster.js';
 import { must, run } from '../../../test/e2e/harness/command.js';
-import { eventually } from '../../../test/e2e/harness/wait.js';
+import { eventually } from '../../../test/support/eventually.js';
 
 const POWER_CUT = fileURLToPath(new URL('power-cut.py', import.meta.url));
 /** The disk is a sparse file. */

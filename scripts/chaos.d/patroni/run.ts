@@ -7,7 +7,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import type { Json } from '../../../test/e2e/harness/api.js';
 import { must } from '../../../test/e2e/harness/command.js';
 import { ROOT } from '../../../test/e2e/harness/lab.js';
-import { eventually } from '../../../test/e2e/harness/wait.js';
+import { eventually } from '../../../test/support/eventually.js';
 import type { Place } from '../database.js';
 import { Commits, commitsOfSecondPrimaries, longestPauseMs, lostCommits, PASSWORD, query, TABLE } from './commits.js';
 import { planPatroniFaults, type PatroniFault, type PatroniFaultName, type Roles } from './faults.js';

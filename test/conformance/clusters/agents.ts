@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import type { Json } from '../framework/http.js';
 import type { Cluster } from './cluster.js';
 import { openCluster } from './kubeconfig.js';

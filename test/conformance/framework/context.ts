@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import type { Result } from '../../e2e/harness/command.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import type { Cluster } from '../clusters/cluster.js';
 import type { Api } from './http.js';
 import { Kubectl } from './kubectl.js';

@@ -1,6 +1,6 @@
 /** Assertions that rows share. */
 import assert from 'node:assert/strict';
-import { eventually as harnessEventually } from '../../e2e/harness/wait.js';
+import { eventually as harnessEventually } from '../../support/eventually.js';
 import { Refusal, type Json } from './http.js';
 
 export interface Refused {

@@ -12,7 +12,7 @@ import { memoryCgroupOf } from '../../../src/node/runtime/oom.js';
 import type { ContainerConfig, ExecOptions, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
 import { startContainerd } from '../../../src/testing/containerd-host.js';
 import { busyboxRoot } from '../../../src/testing/docker-host.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { startCri, type CriHost } from './cri-host.js';
 import { archiveOf, containerIn, podOf, removeAll, shell, tarOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';

@@ -27,7 +27,7 @@ import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const MIB = 2 ** 20;
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { Agent as HttpsAgent, request } from 'node:https';
 import { parse, parseAllDocuments } from 'yaml';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 
 export interface Answer {
   readonly status: number;

@@ -6,7 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Credentials, TargetPlace } from '../../../src/api/backups/target.js';
 import { must } from './command.js';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 
 export const PASSPHRASE = 'a passphrase with $pecial "characters"';
 

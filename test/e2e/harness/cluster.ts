@@ -12,7 +12,7 @@ import type { Result } from './command.js';
 import { copyImages } from './containerd.js';
 import { kubectl, type KubectlOptions } from './kubectl.js';
 import { Lab, noHostsReason, ROOT } from './lab.js';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 import { dump, loudlySkipped } from './report.js';
 
 export class Cluster {

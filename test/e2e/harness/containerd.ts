@@ -8,7 +8,7 @@ import { METHODS } from '../../../src/node/runtime/containerd/api.js';
 import { ContainerdClient } from '../../../src/node/runtime/containerd/client.js';
 import { ContainerdImages } from '../../../src/node/runtime/containerd/images.js';
 import type { Lab } from './lab.js';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 
 /** As the runtime calls it. */
 const namespaceOf = ({ runtime }: Lab) => (runtime === 'cri' ? 'k8s.io' : 'skein');

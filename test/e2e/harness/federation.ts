@@ -13,7 +13,7 @@ import { must, run, type Result, type RunOptions } from './command.js';
 import { Lab } from './lab.js';
 import { commandLine, MAIN } from './program.js';
 import { dump } from './report.js';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 
 /** One of the clusters. */
 export class Member extends Cluster {

@@ -11,7 +11,7 @@ import { freePorts } from '../../support/ports.js';
 import { Api, defaultsExist, type Json } from './api.js';
 import { must, run, type Result } from './command.js';
 import { commandLine } from './program.js';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 
 /** Where they all are: the machine's own address where it has one: endpoints must not be loopback addresses. */
 export const ADDRESS =

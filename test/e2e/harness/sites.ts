@@ -8,7 +8,7 @@ import type { Cluster } from './cluster.js';
 import type { Result } from './command.js';
 import { defaultKubectl } from './kubectl.js';
 import { commandLine, MAIN } from './program.js';
-import { eventually } from './wait.js';
+import { eventually } from '../../support/eventually.js';
 
 export const PODS = '/api/v1/namespaces/default/pods';
 export const WEB_PORT = 8080;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { REVISION_GAP } from '../../../src/store/backup/restored-store.js';
 import { run } from '../../e2e/harness/command.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { freePort } from '../../support/ports.js';
 import { skein } from '../../unit/cli/terminal.js';
 import { defaultKubectl } from '../../e2e/harness/kubectl.js';

@@ -21,7 +21,7 @@ import { ServedResources } from '../../../src/cli/resources.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { must } from '../../e2e/harness/command.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const FOLDERS = [
   fileURLToPath(new URL('../../fixtures/releases/', import.meta.url)),

@@ -13,7 +13,7 @@ import type { Json } from '../../conformance/framework/http.js';
 import { run } from '../../e2e/harness/command.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { loudlySkipped } from '../../e2e/harness/report.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const EXAMPLES = `${ROOT}config/examples`;

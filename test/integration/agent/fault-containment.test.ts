@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const INJECTOR = new URL('./fault-injector.mjs', import.meta.url).href;
 const MATRIX = process.env['SKEIN_FAULT_MATRIX'] === '1';

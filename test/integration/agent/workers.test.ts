@@ -12,7 +12,7 @@ import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/
 import { MAIN } from '../../e2e/harness/program.js';
 import { dump } from '../../e2e/harness/report.js';
 import { eachGoesOn } from '../../e2e/harness/steps.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const PATIENCE_MS = 120_000;
 const DEFAULT = '/api/v1/namespaces/default';

@@ -14,7 +14,7 @@ import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceClaimControllers } from '../../../src/control/controllers/resourceclaim/controllers.js';
 import { createScheduler } from '../../../src/control/scheduler/scheduler.js';
 import { ManualMajority } from '../../../src/testing/manual-majority.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 const { DEVICECLASSES, NODES, PODS, RESOURCECLAIMS, RESOURCECLAIMTEMPLATES, RESOURCESLICES } = kinds;

@@ -11,7 +11,7 @@ import {
 import { CONFIGMAPS, SECRETS } from '../../../src/api/resource.js';
 import type { ClusterRoleBinding, PolicyRule, Role } from '../../../src/api/types/rbac-v1.js';
 import type { PathExtension, Route } from '../../../src/control/apiserver/http/routes.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 const RBAC = 'rbac.authorization.k8s.io';

@@ -12,7 +12,7 @@ import { localAgents, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';
 import { dump } from '../../e2e/harness/report.js';
 import { eachGoesOn } from '../../e2e/harness/steps.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { skein } from '../../unit/cli/terminal.js';
 
 const PATIENCE_MS = 120_000;

@@ -10,7 +10,7 @@ import { systemClock as clock } from '../../../src/base/clock.js';
 import { HttpConnection } from '../../../src/client/http-connection.js';
 import { ADDRESS, localAgents, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { skein } from '../../unit/cli/terminal.js';
 
 const WAIT_MS = 60_000;

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
 import fc from 'fast-check';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { freePort } from '../../support/ports.js';
 import { skein } from '../../unit/cli/terminal.js';
 import { mutated } from '../../unit/fuzz/fuzz.js';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { must } from '../../e2e/harness/command.js';
 import { ROOT } from '../../e2e/harness/lab.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import type { Json } from '../../e2e/harness/api.js';
 
 const POD = `

@@ -3,7 +3,7 @@ import './lab-name.js';
 import assert from 'node:assert/strict';
 import { useCluster } from '../../e2e/harness/cluster.js';
 import type { Json } from '../../e2e/harness/api.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const PATIENCE_MS = 40_000;
 const PODS = '/api/v1/namespaces/default/pods';

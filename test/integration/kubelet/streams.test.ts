@@ -3,7 +3,7 @@ import './lab-name.js';
 import assert from 'node:assert/strict';
 import { useCluster } from '../../e2e/harness/cluster.js';
 import { kubectlOf, outerKubectlVersions } from '../../e2e/harness/kubectl.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const MEGABYTES_6 = 6_000_000;
 

@@ -10,7 +10,7 @@ import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { freePort } from '../../support/ports.js';
 import { skein } from '../../unit/cli/terminal.js';
 

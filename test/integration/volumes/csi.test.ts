@@ -26,7 +26,7 @@ import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { objectSource } from '../../../src/node/volumes/object-source.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
 import { TestDriver } from './csi-driver.js';
 import { withDevice } from './loop-device.js';

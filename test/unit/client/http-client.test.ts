@@ -12,7 +12,7 @@ import type { WatchEvent } from '../../../src/client/client.js';
 import { HttpClient, pathOf, type HttpClientOptions } from '../../../src/client/http-client.js';
 import { isUnreachable } from '../../../src/client/http-connection.js';
 import { ADMIN, ClusterCa, type CertificatePem } from '../../../src/security/ca/authority.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => unknown;
 

@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { launchedCommand } from '../../../src/host/launcher.js';
 import { NOT_INSTALLED, runPiped, TIMED_OUT, type Bytes, type PipedOptions } from '../../../src/host/piped-command.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 describe('a piped program', function () {
   this.timeout(60_000);

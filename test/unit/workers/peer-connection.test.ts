@@ -14,7 +14,7 @@ import { formatToken } from '../../../src/security/ca/token.js';
 import { WorkerCredentials } from '../../../src/workers/machine/credentials.js';
 import { issuerHashOf, newWorkerKey, publicKeyOf, type WorkerIdentity } from '../../../src/workers/machine/identity.js';
 import { PeerConnection } from '../../../src/workers/machine/peer-connection.js';
-import { eventually } from '../../e2e/harness/wait.js';
+import { eventually } from '../../support/eventually.js';
 
 const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: noMetrics };
 const USER = workerUser({ name: 'kubernetes', id: 'w1' });

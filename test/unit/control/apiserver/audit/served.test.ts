@@ -12,7 +12,7 @@ import { ApiServer, type ApiServerDeps } from '../../../../../src/control/apiser
 import { SYSTEM_USER } from '../../../../../src/control/apiserver/writes/executor.js';
 import { Authenticator } from '../../../../../src/security/authn/authenticator.js';
 import { baseAuthorizer } from '../../../../../src/security/authz/authorizer.js';
-import { eventually } from '../../../../e2e/harness/wait.js';
+import { eventually } from '../../../../support/eventually.js';
 import { registry, setUp } from '../setup.js';
 
 const CONFIGMAPS = '/api/v1/namespaces/default/configmaps';
