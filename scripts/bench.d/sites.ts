@@ -57,7 +57,9 @@ async function joins(sites: Sites): Promise<Figure> {
     await cluster.allReady();
     // A path is reported when it is chosen, which is before the kernel has its route.
     const curl = ['curl', '-sf', '--noproxy', '*', '--max-time', '1', sites.urlOf(1)];
-    await eventually('the pod answers', PATH_MS, async () => (await cluster.lab.exec(host, curl)).code === 0, 500);
+    await eventually('the pod answers', PATH_MS, async () => (await cluster.lab.exec(host, curl)).code === 0, {
+      mostPollMs: 500,
+    });
     await settle(1_000);
     const first = (await load.stop()).find(({ status }) => status === 200);
     if (first) samples.push(round((first.atMs + first.tookMs - beganMs) / 1000, 1));
@@ -169,7 +171,7 @@ async function databaseFailover(context: Context): Promise<Figure> {
   const openedMs = performance.now();
   // The first copy is of the empty volume.
   const hasTable = async () => (await database.behindMs()) < performance.now() - openedMs;
-  await eventually('the copy in the other home has the table', PATH_MS, hasTable, 1_000);
+  await eventually('the copy in the other home has the table', PATH_MS, hasTable, { mostPollMs: 1_000 });
   const { spec } = await api.get('/api/v1/namespaces/default/services/db');
   const place = { address: cluster.agent(1).address, port: spec.ports[0].nodePort };
   const home = Number((await api.get(`${PODS}/db-0`)).spec.nodeName.slice(1));

@@ -175,7 +175,7 @@ async function run(context: Context): Promise<Figure[]> {
     (await api.get('/skein/v1/status')).workers.filter(({ ready }: Json) => ready).length;
   const seconds = async (what: string, probe: () => Promise<boolean>) => {
     context.log(what);
-    return round((await eventually(what, LIMIT_MS, probe, 2_000)).tookMs / 1000, 1);
+    return round((await eventually(what, LIMIT_MS, probe, { mostPollMs: 2_000 })).tookMs / 1000, 1);
   };
   await worker.start('--join', token);
   await seconds('a real worker joins', async () => (await readyWorkers()) === 1);

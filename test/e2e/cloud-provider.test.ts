@@ -7,7 +7,7 @@ import type { Api, Json } from './harness/api.js';
 import { kubectl } from './harness/kubectl.js';
 import { ADDRESS, localAgents, type LocalAgent } from './harness/local-agent.js';
 import { MAIN } from './harness/program.js';
-import { eventually } from '../support/eventually.js';
+import { waiter } from '../support/eventually.js';
 
 const PATIENCE_MS = 60_000;
 const UNINITIALIZED = 'node.cloudprovider.kubernetes.io/uninitialized';
@@ -28,8 +28,7 @@ describe('a cloud controller manager', function () {
   let folder: string;
   let [home, cloud, scaled] = [] as unknown as [LocalAgent, LocalAgent, LocalAgent];
   let api: Api;
-  const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
-    (await eventually(what, PATIENCE_MS, probe)).value;
+  const until = waiter(PATIENCE_MS);
   const node = ({ name }: LocalAgent) => api.get(`/api/v1/nodes/${name}`);
   const taintsOf = async (agent: LocalAgent) =>
     ((await node(agent)).spec.taints ?? [])

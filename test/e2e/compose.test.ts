@@ -46,9 +46,9 @@ describe('a Compose project', function () {
     (
       await eventually(`web runs ${script}`, 60_000, async () => {
         const [pod] = await cluster.readyPods(1, 'shop', 'compose.skein.dev/service=web');
-        return kubectl('exec', pod.metadata.name, '--', 'sh', '-c', script);
+        return { output: await kubectl('exec', pod.metadata.name, '--', 'sh', '-c', script) };
       })
-    ).value;
+    ).value.output;
 
   it('is built, and started in the order of its dependencies', async () => {
     await project.write({

@@ -77,7 +77,7 @@ describe('a cluster on a CRI runtime', function () {
     await cluster.agent(2).kill();
     await cluster.agent(2).start();
     await cluster.allReady();
-    await eventually('its kubelet answers', WAIT_MS, () => kubectl('exec', 'server', '--', 'true'));
+    await eventually('its kubelet answers', WAIT_MS, () => kubectl('exec', 'server', '--', 'echo', 'here'));
     await fetched();
     assert.deepEqual(await facts(), before);
   });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
-import { eventually } from '../support/eventually.js';
+import { waiter } from '../support/eventually.js';
 
 const PATIENCE_MS = 90_000;
 
@@ -13,8 +13,7 @@ describe("the cluster's registry", function () {
   this.timeout(2 * PATIENCE_MS);
   const cluster = useCluster(3);
   const kubectl = (...args: string[]) => cluster.kubectlMust(2, args);
-  const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
-    (await eventually(what, PATIENCE_MS, probe, 500)).value;
+  const until = waiter(PATIENCE_MS, { mostPollMs: 500 });
   const blobsOn = (host: number) =>
     readdir(join(cluster.agent(host).dataDir, 'registry/blobs')).catch((): string[] => []);
   const certificates = () => `/etc/docker/certs.d/${cluster.agent(2).address}:6443`;
@@ -48,7 +47,7 @@ describe("the cluster's registry", function () {
       'cat',
       '/text',
     ];
-    await until('the pod is created', () => kubectl(...line));
+    await until('the pod is created', () => kubectl(...line).then(() => true));
     return until(`${name} has run or is refused`, async () => {
       const [status] = JSON.parse(await kubectl('get', 'pod', name, '-n', namespace, '-o', 'json')).status
         .containerStatuses;

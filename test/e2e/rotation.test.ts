@@ -32,7 +32,7 @@ import { ADDRESS, localAgents, type LocalAgent } from './harness/local-agent.js'
 import { MAIN } from './harness/program.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from '../support/eventually.js';
+import { waiter } from '../support/eventually.js';
 
 const WAIT_MS = 120_000;
 /** Between the requests of one writer. */
@@ -86,8 +86,7 @@ describe('a key rotation', function () {
     assert.equal(code, 0, err);
     return out.trim();
   }
-  const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
-    (await eventually(what, WAIT_MS, probe, 500)).value;
+  const until = waiter(WAIT_MS, { mostPollMs: 500 });
   const together = (count: number, at = one) =>
     until(`${count} peers`, async () => {
       const { view, registered } = await call('GET', '/skein/v1/status', undefined, at);
@@ -351,7 +350,9 @@ describe('a key rotation', function () {
     assert.match((await run('rotate', '--grace', '0s')).err, /keys are rotated only with one/);
     // With the token of its first start, as a service has it.
     await witness.start(MAIN, '--join', firstToken, '--witness');
-    await until('the majority', () => ok('rotate', '--grace', '0s', '--without', worker.name, '--no-wait'));
+    await until('the majority', () =>
+      ok('rotate', '--grace', '0s', '--without', worker.name, '--no-wait').then(() => true),
+    );
 
     await status(/phase retire.*peer-1 +retired/s);
     await one.kill();

@@ -5,7 +5,7 @@ import { useCluster } from './harness/cluster.js';
 import { THREE_SITES } from './harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, WEB_PORT, webPod } from './harness/sites.js';
 import { eachGoesOn } from './harness/steps.js';
-import { eventually } from '../support/eventually.js';
+import { waiter } from '../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const DEFAULT = '/api/v1/namespaces/default';
@@ -18,8 +18,7 @@ describe('workers behind NATs', function () {
   const { lab } = cluster;
   eachGoesOn();
 
-  const until = (what: string, probe: () => Promise<unknown>) =>
-    eventually(what, WAIT_MS, async () => Boolean(await probe()), 500);
+  const until = waiter(WAIT_MS, { mostPollMs: 500 });
   const call = async (method: string, path: string, body?: unknown) => (await cluster.api(1)).call(method, path, body);
   const inPod = (pod: string, script: string) => cluster.kubectlMust(1, ['exec', pod, '--', 'sh', '-c', script]);
   const curl = (url: string) => ['curl', '-sS', '--noproxy', '*', '--max-time', '2', url];

@@ -16,14 +16,13 @@ import { must } from '../e2e/harness/command.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { dump } from '../e2e/harness/report.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
-import { eventually } from '../support/eventually.js';
+import { eventually, waiter } from '../support/eventually.js';
 
 const RCLONE = process.env['RCLONE'] ?? 'rclone';
 const PATIENCE_MS = 240_000;
 const IMAGE = join(ROOT, 'scripts/database.d/image');
 const SCHEDULE = '/apis/backup.skein.dev/v1/backupschedules/default';
-const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
-  (await eventually(what, PATIENCE_MS, probe, 1_000)).value;
+const until = waiter(PATIENCE_MS, { mostPollMs: 1_000 });
 
 describe('a cluster with PostgreSQL', function () {
   this.timeout(3 * PATIENCE_MS);

@@ -10,7 +10,7 @@ import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { dump } from '../e2e/harness/report.js';
-import { eventually } from '../support/eventually.js';
+import { waiter } from '../support/eventually.js';
 
 const PATIENCE_MS = 120_000;
 const SYSTEM_MAPS = '/api/v1/namespaces/kube-system/configmaps';
@@ -30,8 +30,7 @@ describe('an upstream kubelet', function () {
   // The first peer is killed later on.
   const kubectl = (...args: string[]) => cluster.kubectlMust(2, args);
   const get = async (...args: string[]): Promise<Json> => JSON.parse(await kubectl('get', ...args, '-o', 'json'));
-  const until = async <T>(what: string, probe: () => Promise<T | false>) =>
-    (await eventually(what, PATIENCE_MS, probe, 1_000)).value;
+  const until = waiter(PATIENCE_MS, { mostPollMs: 1_000 });
   const fetchFrom = (pod: string, url: string) => kubectl('exec', pod, '--', 'timeout', '3', 'wget', '-qO-', url);
 
   async function serve(name: string, node: string): Promise<Json> {

@@ -4,7 +4,7 @@ import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { THREE_SITES } from '../e2e/harness/lab.js';
 import { PAGE_TEXT, PODS, Sites, webPod } from '../e2e/harness/sites.js';
-import { eventually } from '../support/eventually.js';
+import { waiter } from '../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const CLAIMS = '/api/v1/namespaces/default/persistentvolumeclaims';
@@ -16,8 +16,7 @@ describe('a key rotation across sites', function () {
   const cluster = useCluster(3, { agents: false, sites: THREE_SITES });
   const sites = new Sites(cluster);
 
-  const until = (what: string, probe: () => Promise<unknown>) =>
-    eventually(what, WAIT_MS, async () => Boolean(await probe()), 500);
+  const until = waiter(WAIT_MS, { mostPollMs: 500 });
   const call = async (method: string, path: string, body?: unknown) => (await cluster.api(1)).call(method, path, body);
   const inPod = (pod: string, script: string) => cluster.kubectlMust(1, ['exec', pod, '--', 'sh', '-c', script]);
   const curl = (...words: string[]) => ['curl', '-sS', '--noproxy', '*', '--max-time', '10', ...words];

@@ -56,7 +56,7 @@ describe('a key rotation in a cluster from the previous release', function () {
     const [oldConfig, oldCa] = [join(home, 'old.kubeconfig'), join(home, 'old.pem')];
     await must('cp', [one.kubeconfig, oldConfig]);
     await must('cp', [join(one.dataDir, 'pki/ca.pem'), oldCa]);
-    await eventually('the rotation', 120_000, () => one.skein(MAIN, ...ROTATE));
+    await eventually('the rotation', 120_000, () => one.skein(MAIN, ...ROTATE).then(() => true));
     assert.notEqual(await readFile(join(one.dataDir, 'pki/ca.pem'), 'utf8'), await readFile(oldCa, 'utf8'));
     assert.match(await kubectl(two, '--certificate-authority', oldCa, 'get', 'secret'), /database/);
     const { stderr } = await run('kubectl', ['--kubeconfig', oldConfig, 'get', '--raw', '/api/v1/secrets']);
@@ -104,7 +104,7 @@ describe('a key rotation in linked clusters', function () {
         const facts = [pinsOnly(here, there), pinsOnly(there, here), isConnected(here), isConnected(there)];
         return (await Promise.all(facts)).every(Boolean);
       },
-      1_000,
+      { mostPollMs: 1_000 },
     );
 
   before(async () => {

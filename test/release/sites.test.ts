@@ -198,7 +198,7 @@ describe('machines anywhere', function () {
         'another peer orders the writes',
         WAIT_MS * 2,
         async () => (await cluster.holder('api', 1)) !== far,
-        1_000,
+        { mostPollMs: 1_000 },
       );
       await lab.link(far);
     });

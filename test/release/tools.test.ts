@@ -63,7 +63,7 @@ describe('tools that people use with Kubernetes', function () {
         `k9s to show ${text}`,
         60_000,
         async () => (assert.match(await tmux('capture-pane', '-p'), text), true),
-        500,
+        { mostPollMs: 500 },
       );
     await tool('kubectl', 'run', 'seen', '--image', 'nginx:1.27');
     const k9s = [join(TOOLS, 'k9s'), '--splashless', '--namespace', 'default', '--logFile', join(home, 'k9s.log')];

@@ -20,7 +20,7 @@ describe('a worker beside three peers', function () {
   const { lab } = cluster;
 
   const until = (what: string, probe: () => Promise<unknown>, limitMs = WAIT_MS) =>
-    eventually(what, limitMs, async () => Boolean(await probe()), 250);
+    eventually(what, limitMs, async () => Boolean(await probe()), { mostPollMs: 250 });
   /** Every request goes to the worker's API port, whose address the client verifies. */
   const call = async (method: string, path: string, body?: unknown) =>
     (await cluster.api(WORKER)).call(method, path, body);
@@ -148,7 +148,7 @@ describe('a worker beside three peers', function () {
         'it has switched',
         WAIT_MS,
         async () => Number((await servers()).at(-1)?.[1]) !== used,
-        20,
+        { mostPollMs: 20 },
       );
       console.log(`      the switch from h${used} took ${Math.round(tookMs)} ms`);
       await until('a pod is created', () =>

@@ -19,6 +19,7 @@ import type { FederationEnvironment } from '../../src/federation/part.js';
 import type { MeshPeer } from '../../src/p2p/peer-mesh.js';
 import { ClusterCa } from '../../src/security/ca/authority.js';
 import { MemoryClient } from '../../src/testing/memory-client.js';
+import { waiter } from './eventually.js';
 
 export interface ClusterOptions {
   readonly client?: Client;
@@ -36,13 +37,7 @@ export interface Namespaces {
 }
 
 /** Polls in real time, whatever clock the clusters have. */
-export async function eventually(condition: () => unknown, what: string): Promise<void> {
-  const deadline = Date.now() + 30_000;
-  while (!(await condition())) {
-    if (Date.now() > deadline) throw new Error(`timed out waiting until ${what}`);
-    await systemClock.sleep(5);
-  }
-}
+export const until = waiter(30_000, { pollMs: 5, failOnError: true });
 
 class MemoryMesh {
   readonly members: MeshPeer[] = [];
@@ -170,7 +165,7 @@ export class LinkedClusters {
 
   async connected(a: string, b: string): Promise<void> {
     const hears = (from: string, to: string) => this.cluster(from).peers.every(({ links }) => links.get(to)?.heard);
-    await eventually(() => hears(a, b) && hears(b, a), `${a} and ${b} are connected`);
+    await until(`${a} and ${b} are connected`, () => hears(a, b) && hears(b, a));
   }
 
   /** Ends the cluster's connections to all others, and refuses new ones. */

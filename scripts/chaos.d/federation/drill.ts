@@ -225,7 +225,7 @@ export class Drill {
   }
 
   private async until<T>(what: string, probe: () => Promise<T | false | undefined>): Promise<T> {
-    return (await eventually(what, this.limitMs, probe, LOOK_MS)).value;
+    return (await eventually(what, this.limitMs, probe, { mostPollMs: LOOK_MS })).value;
   }
 
   private async addresses(): Promise<string[]> {

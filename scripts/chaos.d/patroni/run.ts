@@ -227,7 +227,8 @@ export class PatroniRun {
   }
 
   private async patiently<T>(what: string, attempt: () => Promise<T>): Promise<T> {
-    return (await eventually(what, this.limitMs, attempt, POLL_MS)).value;
+    return (await eventually(what, this.limitMs, async () => ({ result: await attempt() }), { mostPollMs: POLL_MS }))
+      .value.result;
   }
 
   private place(host: number): Place {

@@ -53,7 +53,7 @@ export async function eventually<T>(
   probe: () => Promise<T | false | undefined>,
   timeoutMs = WAIT_MS,
 ): Promise<T> {
-  return (await harnessEventually(what, timeoutMs, probe, MOST_POLL_MS)).value;
+  return (await harnessEventually(what, timeoutMs, probe, { mostPollMs: MOST_POLL_MS })).value;
 }
 
 /** Holds at every look during this time. */

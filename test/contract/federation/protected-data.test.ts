@@ -20,7 +20,7 @@ import { imageServer } from '../../../src/federation/images/registry-copies.js';
 import type { ClaimCopy } from '../../../src/federation/protection/data.js';
 import { ProtectedVolumes } from '../../../src/federation/volumes/protected-volumes.js';
 import { volumeServer } from '../../../src/federation/volumes/volume-server.js';
-import { eventually, linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
+import { until, linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
 import { MIB, startMachine, type Machine } from './machine.js';
 
 const DAY_MS = 86_400_000;
@@ -56,7 +56,7 @@ describe("a protected namespace's data", function () {
     (await by.follow(scopeAt('standby', 'home'), [{ claim, source }])).get('data') ?? {};
   async function followUntil(source: unknown, isDone: (copy: ClaimCopy) => unknown): Promise<ClaimCopy> {
     let copy: ClaimCopy = {};
-    await eventually(async () => isDone((copy = await follow(source))), 'the copy is as expected');
+    await until('the copy is as expected', async () => isDone((copy = await follow(source))));
     return copy;
   }
   const promote = () => standby.promote(scopeAt('standby', 'home', 2), [claim]);
@@ -197,7 +197,7 @@ describe("a protected namespace's data", function () {
       },
     });
     const missing = () => images.prefetch('shop', ['absent:1', 'present:1'], ['{"auths":{}}']);
-    await eventually(async () => String(await missing()) === 'image absent:1: not found', 'one image is missing');
+    await until('one image is missing', async () => String(await missing()) === 'image absent:1: not found');
     assert.deepEqual(secrets[0], ['{"auths":{}}']);
     images.stop();
   });

@@ -12,6 +12,7 @@ import type {
   Sandbox,
   SandboxConfig,
 } from '../../../src/node/runtime/runtime.js';
+import { waiter } from '../../support/eventually.js';
 
 export interface RuntimeUnderTest {
   readonly runtime: Runtime;
@@ -135,15 +136,7 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       return found;
     };
 
-    const until = async <T>(what: string, probe: () => Promise<T | undefined | false>): Promise<T> => {
-      const deadline = systemClock.monotonicMs() + 15_000;
-      for (;;) {
-        const value = await probe();
-        if (value) return value;
-        assert.ok(systemClock.monotonicMs() < deadline, `never happened: ${what}`);
-        await systemClock.sleep(10);
-      }
-    };
+    const until = waiter(15_000, { pollMs: 10, failOnError: true });
 
     const untilExited = (id: string) =>
       until('the container exits', async () => {

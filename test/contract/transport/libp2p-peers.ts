@@ -6,6 +6,7 @@ import type { Admission } from '../../../src/p2p/libp2p/admission.js';
 import { newPeerKey } from '../../../src/p2p/libp2p/identity.js';
 import { Libp2pTransport, type Libp2pTransportOptions } from '../../../src/p2p/libp2p/transport.js';
 import type { PeerId, PeerInfo } from '../../../src/p2p/transport.js';
+import { waiter } from '../../support/eventually.js';
 
 export const TEST_SECRET = new Uint8Array(32).fill(7);
 
@@ -37,10 +38,4 @@ export async function libp2pPeer(
 }
 
 /** Waits in real time until the condition holds. */
-export async function until(condition: () => boolean, what: string, limitMs = 45_000): Promise<void> {
-  const end = performance.now() + limitMs;
-  while (!condition()) {
-    if (performance.now() > end) throw new Error(`${what}: not within ${limitMs} ms`);
-    await new Promise((resolve) => setTimeout(resolve, 3));
-  }
-}
+export const until = waiter(60_000, { pollMs: 3, failOnError: true });

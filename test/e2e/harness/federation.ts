@@ -117,7 +117,9 @@ export class Federation<Name extends string> {
   /** Links a cluster to the witness, under the name `witness`. */
   async linkWitness(member: Member): Promise<void> {
     const { program, args, env } = this.witnessCommand('--token', member.name);
-    const { value: token } = await eventually('the witness runs', 60_000, () => must(program, args, { env }), 1_000);
+    const { value: token } = await eventually('the witness runs', 60_000, () => must(program, args, { env }), {
+      mostPollMs: 1_000,
+    });
     await member.skein('link', 'add', 'witness', token.trim());
   }
 

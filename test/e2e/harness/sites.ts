@@ -117,7 +117,7 @@ export class Sites {
         );
         return ends[0];
       },
-      500,
+      { mostPollMs: 500 },
     );
     return value;
   }

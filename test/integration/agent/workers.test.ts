@@ -12,7 +12,7 @@ import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/
 import { MAIN } from '../../e2e/harness/program.js';
 import { dump } from '../../e2e/harness/report.js';
 import { eachGoesOn } from '../../e2e/harness/steps.js';
-import { eventually } from '../../support/eventually.js';
+import { waiter } from '../../support/eventually.js';
 
 const PATIENCE_MS = 120_000;
 const DEFAULT = '/api/v1/namespaces/default';
@@ -24,8 +24,7 @@ describe('a cluster with a worker', function () {
   let [one, two, worker] = agents as [LocalAgent, LocalAgent, LocalAgent];
   let api: Api;
   let token: string;
-  const until = (what: string, probe: () => Promise<unknown>) =>
-    eventually(what, PATIENCE_MS, async () => Boolean(await probe()), 500);
+  const until = waiter(PATIENCE_MS, { mostPollMs: 500 });
   const identityOf = async ({ dataDir }: LocalAgent) => (await loadWorkerIdentity(dataDir)) ?? assert.fail('no worker');
   const isReady = async ({ name }: LocalAgent) =>
     (await api.get('/skein/v1/status')).workers.some((found: Json) => found.name === name && found.ready);

@@ -4,30 +4,19 @@ import { connect as connectHttp2 } from 'node:http2';
 import { get as httpsGet, request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { systemClock } from '../../../src/base/clock.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { APISERVICES, ENDPOINTSLICES, NAMESPACES, SERVICES, type ResourceRef } from '../../../src/api/resource.js';
 import type { APIService } from '../../../src/api/types/apiregistration-v1.js';
 import { ADMIN } from '../../../src/security/ca/authority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { API_VERSION, ExtensionServer, GROUP, VERSION } from './extension-server.js';
+import { waiter } from '../../support/eventually.js';
 
 const ROOT = `/apis/${API_VERSION}`;
 const NAME = `${VERSION}.${GROUP}`;
 const DEADLINE_MS = 30_000;
 
-async function eventually<T>(
-  what: string,
-  probe: () => T | undefined | false | Promise<T | undefined | false>,
-): Promise<T> {
-  const end = systemClock.monotonicMs() + DEADLINE_MS;
-  for (;;) {
-    const found = await probe();
-    if (found) return found;
-    if (systemClock.monotonicMs() > end) assert.fail(`in vain: ${what}`);
-    await systemClock.sleep(20);
-  }
-}
+const until = waiter(DEADLINE_MS, { pollMs: 20, failOnError: true });
 
 describe('aggregated API servers', function () {
   this.timeout(60_000);
@@ -162,10 +151,10 @@ describe('aggregated API servers', function () {
     watching.on('data', (part: Buffer) => (text += part.toString()));
     watching.on('error', () => undefined);
     await send('POST', path, { 'Content-Type': 'application/json' }, flunder('seen'));
-    await eventually('the event', () => text.includes('"ADDED"') && text.includes('"seen"'));
+    await until('the event', () => text.includes('"ADDED"') && text.includes('"seen"'));
     assert.equal(extension.watching, 1);
     watching.destroy();
-    await eventually('the end of the watch at the server', () => extension.watching === 0);
+    await until('the end of the watch at the server', () => extension.watching === 0);
     await send('DELETE', `${path}/seen`);
   });
 
@@ -203,7 +192,7 @@ describe('aggregated API servers', function () {
     let text = '';
     socket.on('data', (part: Buffer) => (text += part.toString()));
     socket.write('hello');
-    await eventually('the echo', () => text === 'hello');
+    await until('the echo', () => text === 'hello');
     socket.destroy();
   });
 
@@ -217,7 +206,7 @@ describe('aggregated API servers', function () {
     interface Groups {
       items: { metadata: { name: string }; versions: Version[] }[];
     }
-    const { items } = await eventually('current discovery', async () => {
+    const { items } = await until('current discovery', async () => {
       const found = (await json('/apis', { Accept: accept })) as unknown as Groups;
       const group = found.items.find(({ metadata }) => metadata.name === GROUP);
       return group?.versions[0]?.freshness === 'Current' && found;
@@ -279,7 +268,7 @@ describe('aggregated API servers', function () {
     const { undiscovered } = await cluster.aggregation.namespaces.empty('wardle');
     assert.deepEqual(undiscovered, [`${API_VERSION}: the server is currently unable to handle the request`]);
     await setAvailable(true);
-    await eventually(
+    await until(
       'current discovery',
       () => cluster.aggregation.groups.remote?.(GROUP, VERSION)?.freshness === 'Current',
     );
@@ -301,7 +290,7 @@ describe('aggregated API servers', function () {
       /^failing or missing response from https:\/\/sample\.wardle\.svc:443\/apis\/wardle\.example\.com\/v1alpha1: /,
     );
     const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
-    await eventually('stale discovery', async () => {
+    await until('stale discovery', async () => {
       const { text: found } = await send('GET', '/apis', { Accept: accept });
       return /"resource":"flunders".*?"freshness":"Stale"/.test(found);
     });

@@ -26,6 +26,7 @@ import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import type { CertificatePem } from '../../../src/security/ca/authority.js';
 import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
+import { waiter } from '../../support/eventually.js';
 
 const KEY = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 
@@ -89,13 +90,11 @@ describe('certificate signing requests', function () {
     });
 
   /** The request once it looks as expected. */
-  async function until(name: string, done: (request: Request) => boolean): Promise<Request> {
-    for (;;) {
+  const until = (name: string, done: (request: Request) => boolean) =>
+    waiter(60_000, { pollMs: 10, failOnError: true })(String(done), async () => {
       const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', name);
-      if (done(request)) return request;
-      await systemClock.sleep(10);
-    }
-  }
+      return done(request) && request;
+    });
   const decide = async (name: string, type: string) => {
     const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', name);
     const conditions = [...(request.status?.conditions ?? []), { type, status: 'True', reason: 'Test' }];

@@ -14,6 +14,7 @@ import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { startCluster, type TestCluster } from './cluster.js';
+import { waiter } from '../../support/eventually.js';
 
 interface Answer {
   readonly code: number;
@@ -417,10 +418,4 @@ describe('custom resources over HTTP', function () {
   });
 });
 
-async function until(test: () => Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 200; i++) {
-    if (await test()) return;
-    await systemClock.sleep(10);
-  }
-  assert.fail('it never came true');
-}
+const until = waiter(10_000, { pollMs: 10, failOnError: true });

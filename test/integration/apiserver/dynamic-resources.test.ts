@@ -14,7 +14,7 @@ import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceClaimControllers } from '../../../src/control/controllers/resourceclaim/controllers.js';
 import { createScheduler } from '../../../src/control/scheduler/scheduler.js';
 import { ManualMajority } from '../../../src/testing/manual-majority.js';
-import { eventually } from '../../support/eventually.js';
+import { waiter } from '../../support/eventually.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 const { DEVICECLASSES, NODES, PODS, RESOURCECLAIMS, RESOURCECLAIMTEMPLATES, RESOURCESLICES } = kinds;
@@ -51,7 +51,7 @@ describe('dynamic resource allocation', function () {
   const pod = (name: string) => cluster.client.get<Pod>(PODS, 'default', name);
   const claim = (name: string) => cluster.client.get<ResourceClaim>(RESOURCECLAIMS, 'default', name);
   const claims = async () => (await cluster.client.list<ResourceClaim>(RESOURCECLAIMS)).items;
-  const until = async <T>(what: string, holds: () => Promise<T>) => (await eventually(what, 30_000, holds)).value;
+  const until = waiter(30_000);
   const nodeOf = (name: string) => until(`${name} is bound`, async () => (await pod(name)).spec?.nodeName);
   const waits = (name: string, text: string) =>
     until(`${name} waits: ${text}`, async () => (await pod(name)).status?.conditions?.[0]?.message?.includes(text));

@@ -17,6 +17,7 @@ import {
 } from '../../../src/control/apiserver/front/front-thread.js';
 import { ADMIN, type ClusterCa } from '../../../src/security/ca/authority.js';
 import { startCluster, type TestCluster } from './cluster.js';
+import { waiter } from '../../support/eventually.js';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const PROXY = '/api/v1/nodes/n1/proxy/through';
@@ -42,24 +43,18 @@ async function readAll(stream: Readable): Promise<Buffer> {
   return Buffer.concat(parts);
 }
 
-async function until(condition: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  const deadline = systemClock.monotonicMs() + 20_000;
-  while (!(await condition())) {
-    assert.ok(systemClock.monotonicMs() < deadline, `in vain: ${what}`);
-    await systemClock.sleep(20);
-  }
-}
+const until = waiter(20_000, { pollMs: 20, failOnError: true });
 
 /** Resolves with a figure once it has stopped growing. */
 async function settled(figure: () => number): Promise<number> {
   let last = figure();
   let same = 0;
-  await until(() => {
+  await until('a figure that stops growing', () => {
     const now = figure();
     same = now === last && now > 0 ? same + 1 : 0;
     last = now;
     return same >= 15;
-  }, 'a figure that stops growing');
+  });
   return last;
 }
 
@@ -124,7 +119,7 @@ describe("the thread of the API's connections", function () {
     const cut = new Promise<void>((resolve) => watch.once('close', resolve));
     await workers[0]?.terminate();
     await cut;
-    await until(async () => (await statusOf(CONFIG_MAPS)) === 200, 'another thread that serves');
+    await until('another thread that serves', async () => (await statusOf(CONFIG_MAPS)) === 200);
     assert.equal(workers.length, 2);
   });
 
@@ -215,7 +210,7 @@ describe("the thread of the API's connections", function () {
     const upgraded = once(upgrade, 'upgrade');
     upgrade.end();
     const [, socket, first] = (await upgraded) as [IncomingMessage, Duplex, Buffer];
-    await until(() => ended, 'everything was sent');
+    await until('everything was sent', () => ended);
     for (let pings = 0; pings < 10; pings++) {
       socket.write('ping');
       await systemClock.sleep(30);

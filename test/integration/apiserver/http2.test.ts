@@ -13,6 +13,7 @@ import type { KubeObject } from '../../../src/api/object.js';
 import { DEFAULT_WATCH_LIMITS } from '../../../src/control/apiserver/http/watch-stream.js';
 import { ADMIN } from '../../../src/security/ca/authority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
+import { waiter } from '../../support/eventually.js';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const WHO_AM_I = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
@@ -27,13 +28,7 @@ interface Answer {
   readonly rst: number;
 }
 
-async function until(condition: () => boolean, what: string): Promise<void> {
-  const deadline = systemClock.monotonicMs() + 20_000;
-  while (!condition()) {
-    assert.ok(systemClock.monotonicMs() < deadline, `in vain: ${what}`);
-    await systemClock.sleep(5);
-  }
-}
+const until = waiter(20_000, { pollMs: 5, failOnError: true });
 
 async function answerOf(stream: ClientHttp2Stream): Promise<Answer> {
   const parts: Buffer[] = [];
@@ -136,7 +131,7 @@ describe('the API over HTTP/2', function () {
       const { status } = await ask(session, '/version', 'GET', undefined, headers);
       assert.equal(status, 'authorization' in headers ? 401 : 200);
       await goaway;
-      await until(() => session.closed, 'the end of the connection');
+      await until('the end of the connection', () => session.closed);
     }
   });
 
@@ -209,7 +204,7 @@ describe('the API over HTTP/2', function () {
     await Promise.all(streams.map((stream) => once(stream, 'response')));
     for (let i = 0; i < 20; i++) await make(`seen-${i}`, {});
     const lines = (text: string) => text.split('\n').slice(0, -1);
-    await until(() => texts.every((text) => lines(text).length === 20), 'twenty events for everyone');
+    await until('twenty events for everyone', () => texts.every((text) => lines(text).length === 20));
     const names = lines(texts[0] ?? '').map(
       (line) => (JSON.parse(line) as { object: KubeObject }).object.metadata.name,
     );
@@ -233,9 +228,9 @@ describe('the API over HTTP/2', function () {
     await Promise.all([once(slow, 'response'), once(quick, 'response')]);
     for (let i = 1; i <= 8; i++) {
       await make(`large-${i}`, { value: 'x'.repeat(100_000) });
-      await until(() => bytes > i * 100_000, 'the quick one sees everything');
+      await until('the quick one sees everything', () => bytes > i * 100_000);
     }
-    await until(() => slow.closed, 'the slow watcher is cut off');
+    await until('the slow watcher is cut off', () => slow.closed);
     assert.equal(slow.rstCode, constants.NGHTTP2_INTERNAL_ERROR);
     assert.equal(quick.closed, false);
   });
@@ -246,11 +241,11 @@ describe('the API over HTTP/2', function () {
     const stream = busy.request({ ':path': `${CONFIG_MAPS}?watch=1` });
     stream.on('error', () => undefined);
     await once(stream, 'response');
-    await until(() => idle.destroyed, 'the end of the idle one');
+    await until('the end of the idle one', () => idle.destroyed);
     await systemClock.sleep(500);
     assert.equal(busy.destroyed, false);
     stream.close(constants.NGHTTP2_CANCEL);
-    await until(() => busy.destroyed, 'the end of the other, without its watch');
+    await until('the end of the other, without its watch', () => busy.destroyed);
   });
 
   it('hangs up on who opens streams only to reset them', async () => {
@@ -264,7 +259,7 @@ describe('the API over HTTP/2', function () {
       }
       await systemClock.sleep(1);
     }
-    await until(() => session.destroyed, 'the end of the connection');
+    await until('the end of the connection', () => session.destroyed);
     assert.equal((await ask(await open(), '/version')).status, 200);
   });
 
@@ -303,7 +298,7 @@ describe('the API over HTTP/2', function () {
       const [data] = (await once(stream, 'data')) as [Buffer];
       assert.equal(data.toString(), 'first\n');
       stream.close(constants.NGHTTP2_CANCEL);
-      await until(() => left, 'the kubelet is let go');
+      await until('the kubelet is let go', () => left);
     } finally {
       kubelet.closeAllConnections();
       kubelet.close();

@@ -13,6 +13,7 @@ import { ImageManager } from '../../../src/node/images/image-manager.js';
 import { Kubelet } from '../../../src/node/kubelet/kubelet.js';
 import { FakeRuntime } from '../../../src/node/runtime/fake/fake-runtime.js';
 import { startCluster, type TestCluster } from './cluster.js';
+import { waiter } from '../../support/eventually.js';
 
 /** The API server with its admission, and a kubelet on a runtime that only pretends. */
 describe('the token of a pod', function () {
@@ -65,14 +66,7 @@ describe('the token of a pod', function () {
     await rm(root, { recursive: true, force: true });
   });
 
-  async function until<T>(what: string, look: () => Promise<T | undefined>): Promise<T> {
-    for (let tries = 0; tries < 500; tries++) {
-      const found = await look();
-      if (found !== undefined) return found;
-      await systemClock.sleep(20);
-    }
-    throw new Error(`${what} did not happen`);
-  }
+  const until = waiter(10_000, { pollMs: 20, failOnError: true });
 
   const run = async (name: string): Promise<Pod> => {
     await cluster.client.create<Pod>(PODS, {

@@ -12,7 +12,7 @@ import { localAgents, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';
 import { dump } from '../../e2e/harness/report.js';
 import { eachGoesOn } from '../../e2e/harness/steps.js';
-import { eventually } from '../../support/eventually.js';
+import { waiter } from '../../support/eventually.js';
 import { skein } from '../../unit/cli/terminal.js';
 
 const PATIENCE_MS = 120_000;
@@ -30,8 +30,7 @@ describe('scheduled backups', function () {
   let [api, entry] = [undefined as unknown as Api, first];
   let [good, newest] = ['', ''];
 
-  const until = async <T>(what: string, probe: () => Promise<T | false | undefined>) =>
-    (await eventually(what, PATIENCE_MS, probe, 300)).value;
+  const until = waiter(PATIENCE_MS, { mostPollMs: 300 });
   const attempt = (...args: string[]) => skein([...args, '--data-dir', entry.dataDir]);
   async function ok(...args: string[]): Promise<string> {
     const { code, out, err } = await attempt(...args);

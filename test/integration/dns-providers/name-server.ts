@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import { freePort } from '../../support/ports.js';
-import { eventually } from '../ingress/harness.js';
+import { untilPassing } from '../ingress/harness.js';
 
 export interface NameServerOptions {
   readonly zone: string;
@@ -131,7 +131,7 @@ zone:
     },
   };
   try {
-    await eventually(() => started.resolve(zone, 'NS'));
+    await untilPassing(() => started.resolve(zone, 'NS'));
   } catch (error) {
     await started.stop();
     throw error;

@@ -15,7 +15,7 @@ import { readProviders } from '../../../src/dns-providers/settings.js';
 import { dnsRecords } from '../../../src/federation/records/controller.js';
 import { pointHost } from '../../../src/federation/records/point-host.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
-import { eventually } from '../ingress/harness.js';
+import { untilPassing } from '../ingress/harness.js';
 import { providerSecret, startNameServer, type NameServer } from './name-server.js';
 
 describe('the DNS records of a protected namespace', function () {
@@ -43,7 +43,7 @@ describe('the DNS records of a protected namespace', function () {
     status: { loadBalancer: { ingress: [{ ip }] } },
   });
   const pointsTo = (host: string, ...addresses: string[]) =>
-    eventually(async () => assert.deepEqual(await names.resolve(`${host}.example.com`, 'A'), addresses));
+    untilPassing(async () => assert.deepEqual(await names.resolve(`${host}.example.com`, 'A'), addresses));
 
   async function cluster(status: Protection['status'], fill: (client: MemoryClient) => void, settings = {}) {
     const client = new MemoryClient(base);
@@ -77,7 +77,7 @@ describe('the DNS records of a protected namespace', function () {
     );
     await pointsTo('zzz', '192.0.2.1');
     assert.deepEqual(await names.resolve('www.example.com', 'A'), ['192.0.2.2']);
-    await eventually(() =>
+    await untilPassing(() =>
       assert.match(
         former
           .all<Event>(EVENTS)
@@ -125,7 +125,7 @@ describe('the DNS records of a protected namespace', function () {
     ] as const)
       await pointsTo(host, `192.0.2.${address}`);
     assert.deepEqual(await names.resolve('blog.example.com', 'A'), ['192.0.2.98']);
-    await eventually(() => {
+    await untilPassing(() => {
       const warnings = client.all<Event>(EVENTS).filter(({ reason }) => reason === 'DnsNotUpdated');
       assert.match(warnings.map(({ message }) => message).join(), /alias.example.com has a CNAME record/);
     });

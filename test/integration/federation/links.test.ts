@@ -14,7 +14,7 @@ import { parseLinkToken } from '../../../src/federation/links/tokens.js';
 import { ADMIN, ClusterCa } from '../../../src/security/ca/authority.js';
 import { parseToken, tokenFromSecret } from '../../../src/security/ca/token.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { eventually, linkedClusters, type ClusterOptions, type LinkedClusters } from '../../support/linked-clusters.js';
+import { until, linkedClusters, type ClusterOptions, type LinkedClusters } from '../../support/linked-clusters.js';
 
 describe('links', function () {
   this.timeout(60_000);
@@ -28,7 +28,7 @@ describe('links', function () {
 
   /** Lets time pass slowly enough for the I/O that heartbeats cause. */
   const withHeartbeats = (condition: () => unknown, what: string) =>
-    eventually(async () => (await condition()) || (await clock.advance(100), false), what);
+    until(what, async () => (await condition()) || (await clock.advance(100), false));
   const admin = (name: string) => world.links(name).administration;
   const token = (name = 'a') => admin(name).createToken({ ttlSeconds: 60 });
   const newCa = (name: string) => ClusterCa.create({ clock: systemClock, random: systemRandom }, name);
@@ -168,7 +168,7 @@ describe('links', function () {
         link.request('slow', 'x'.repeat(60_000), { signal: abort.signal }).catch((error: unknown) => {
           if (error instanceof ApiError) refusal = error.code;
         });
-        await eventually(() => handled > before || refusal, 'the call has arrived');
+        await until('the call has arrived', () => handled > before || refusal);
         abort.abort();
       }
       assert.deepEqual([refusal, handled], [429, 5]);
@@ -207,13 +207,13 @@ describe('links', function () {
     await world.link('a', 'b');
     await world.link('a', 'c');
     world.cut('b');
-    await eventually(() => world.links('a').get('b')!.sessions.isEmpty, 'a has lost b');
+    await until('a has lost b', () => world.links('a').get('b')!.sessions.isEmpty);
     await admin('a').remove('b');
-    await eventually(() => !world.links('a').get('b'), 'the link is gone');
+    await until('the link is gone', () => !world.links('a').get('b'));
     world.heal('b');
     await withHeartbeats(() => /has no link to this one/.test(world.links('b').warnings().join()), 'b warns');
     await world.cluster('a').peers[0]!.stop();
-    await eventually(() => world.links('c').get('a')!.sessions.isEmpty, 'c has lost a');
+    await until('c has lost a', () => world.links('c').get('a')!.sessions.isEmpty);
     assert.deepEqual(
       ['b', 'c'].map((name) => world.links(name).get('a')!.isUnlinked),
       [false, false],

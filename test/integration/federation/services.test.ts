@@ -22,7 +22,8 @@ import {
 } from '../../../src/federation/services/resources.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import type { MemoryClient } from '../../../src/testing/memory-client.js';
-import { eventually, linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
+import { linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
+import { waiter } from '../../support/eventually.js';
 
 /** Where pods of the `process` runtime live: the only loopback addresses that count as endpoints. */
 const POD_IP = '127.64.0.1';
@@ -34,8 +35,7 @@ describe('Services across clusters', function () {
   const running = new Map<string, Service>();
   const servers: Server[] = [];
 
-  const until = (condition: () => unknown, what: string) =>
-    eventually(async () => (await condition()) || (await clock.advance(100), false), what);
+  const until = waiter(30_000, { pollMs: 5, failOnError: true, between: () => clock.advance(100) });
 
   async function start(cluster: string): Promise<void> {
     const peers = { names: () => [`${cluster}-0`], onChange: () => () => undefined };
@@ -105,36 +105,35 @@ describe('Services across clusters', function () {
     return `${found?.status} ${found?.reason}: ${found?.message}`;
   }
   const reports = (cluster: string, key: string, type: string, expected: RegExp) =>
-    until(
-      async () => expected.test(await conditionOf(cluster, ...(key.split('/') as [string, string]), type)),
-      `${key} has ${type} ${expected}`,
+    until(`${key} has ${type} ${expected}`, async () =>
+      expected.test(await conditionOf(cluster, ...(key.split('/') as [string, string]), type)),
     );
 
   it('carries connections to an export, and removes everything with it', async () => {
     await serve('a', 'shop', 'web');
-    await until(leadsTo('b', '127.0.0.1'), 'b has a gateway');
+    await until('b has a gateway', leadsTo('b', '127.0.0.1'));
     assert.equal(await text((await dial('b')).end('hello')), 'a:hello');
     await reports('a', 'shop/web', 'Ready', /^True Exported: exported to b/);
     await world.client('a').delete(SERVICEEXPORTS, 'shop', 'web');
-    await until(async () => {
+    await until('b has nothing left', async () => {
       const lists = [SERVICEIMPORTS, SERVICES, ENDPOINTSLICES].map((resource) => world.client('b').list(resource));
       return (await Promise.all(lists)).every(({ items }) => items.length === 0);
-    }, 'b has nothing left');
+    });
   });
 
   it('prefers local endpoints, and uses the other cluster while there are none', async () => {
     await serve('a', 'shop', 'web');
-    await until(leadsTo('b', '127.0.0.1'), 'b has a gateway');
+    await until('b has a gateway', leadsTo('b', '127.0.0.1'));
     await serve('b', 'shop', 'web');
-    await until(leadsTo('b', POD_IP), 'b uses its own endpoint alone');
+    await until('b uses its own endpoint alone', leadsTo('b', POD_IP));
     await world.client('b').patch(ENDPOINTSLICES, 'shop', 'web', 'merge', { endpoints: [] });
-    await until(leadsTo('b', '127.0.0.1'), 'b uses the gateway alone');
+    await until('b uses the gateway alone', leadsTo('b', '127.0.0.1'));
     assert.equal(await text((await dial('b')).end()), 'a:');
   });
 
   it('removes the gateway of a peer that is dead', async () => {
     await serve('a', 'shop', 'web');
-    await until(leadsTo('b', '127.0.0.1'), 'b has a gateway');
+    await until('b has a gateway', leadsTo('b', '127.0.0.1'));
     const { metadata, ports } = (await world.client('b').list<EndpointSlice>(ENDPOINTSLICES)).items[0]!;
     await world.client('b').create<EndpointSlice>(ENDPOINTSLICES, {
       metadata: { namespace: 'shop', name: 'left-behind', labels: metadata.labels! },
@@ -142,7 +141,7 @@ describe('Services across clusters', function () {
       endpoints: [{ addresses: ['10.244.1.1'], conditions: { ready: true }, nodeName: 'b-1' }],
       ports: ports!,
     });
-    await until(leadsTo('b', '127.0.0.1'), 'only the living gateway is left');
+    await until('only the living gateway is left', leadsTo('b', '127.0.0.1'));
   });
 
   it('sends nothing of a namespace that is not offered', async () => {
@@ -171,34 +170,34 @@ describe('Services across clusters', function () {
       }
       stream.write(encodeMessage({ synced: true }));
     });
-    await until(async () => (await imports('b')).length > 0, 'b imports');
+    await until('b imports', async () => (await imports('b')).length > 0);
     assert.deepEqual(await importNames('b'), ['shop/web']);
     assert.deepEqual((await imports('b'))[0]!.metadata.labels, { 'skein.dev/imported': 'true' });
   });
 
   it('ends open connections when the offer is withdrawn', async () => {
     await serve('a', 'shop', 'web');
-    await until(leadsTo('b', '127.0.0.1'), 'b has a gateway');
+    await until('b has a gateway', leadsTo('b', '127.0.0.1'));
     const socket = await dial('b');
     await once(socket, 'data');
     const ended = text(socket).catch(() => '');
     await world.links('a').administration.grant('b', { offered: ['shop'], withdraw: true });
     await ended;
-    await until(async () => (await imports('b')).length === 0, 'the import is gone');
+    await until('the import is gone', async () => (await imports('b')).length === 0);
   });
 
   it('keeps the import of a silent cluster, also across a restart', async () => {
     await serve('a', 'shop', 'web');
-    await until(leadsTo('b', '127.0.0.1'), 'b has a gateway');
+    await until('b has a gateway', leadsTo('b', '127.0.0.1'));
     const { uid } = (await imports('b'))[0]!.metadata;
     world.cut('a');
-    await until(leadsTo('b', ''), 'the gateway is not ready');
+    await until('the gateway is not ready', leadsTo('b', ''));
     await running.get('b')!.stop();
     await start('b');
     await serve('b', 'shop', 'other');
     await reports('b', 'shop/other', 'Valid', /^True/);
     world.heal('a');
-    await until(leadsTo('b', '127.0.0.1'), 'the gateway is back');
+    await until('the gateway is back', leadsTo('b', '127.0.0.1'));
     assert.equal((await world.client('b').get(SERVICEIMPORTS, 'shop', 'web')).metadata.uid, uid);
   });
 
@@ -216,7 +215,7 @@ describe('Services across clusters', function () {
         const { spec } = (await imports(cluster))[0]!;
         return `${spec!.ports.map(({ port }) => port).join()} ${spec!.sessionAffinity}`;
       };
-      await until(async () => (await summary()) === '80,9000 None', `the import of ${cluster} is merged`);
+      await until(`the import of ${cluster} is merged`, async () => (await summary()) === '80,9000 None');
     }
   });
 
@@ -236,9 +235,8 @@ describe('Services across clusters', function () {
     const error = new ApiError(403, 'Forbidden', 'exceeded quota');
     (world.client('b') as MemoryClient).failNext({ verb: 'create', resource: SERVICES, times: 1_000_000, error });
     await serve('a', 'shop', 'web');
-    await until(
-      async () => (await imports('b'))[0]?.status?.conditions?.[0]?.message.includes('exceeded quota'),
-      'the import says why',
+    await until('the import says why', async () =>
+      (await imports('b'))[0]?.status?.conditions?.[0]?.message.includes('exceeded quota'),
     );
   });
 });

@@ -150,7 +150,7 @@ describe('the ports of an agent, given fuzzed input', function () {
         assert.match((await cli('get', 'pods', '-n', 'kube-public')).out, /Running/);
         return true;
       },
-      500,
+      { mostPollMs: 500 },
     );
     const kubeconfig = await readFile(join(dir, 'admin.kubeconfig'), 'utf8');
     const pem = (field: string) =>

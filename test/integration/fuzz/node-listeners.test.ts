@@ -160,13 +160,13 @@ describe('listeners of a node, given fuzzed input', function () {
       cleanups.push(() => peer.stop());
     }
     sender.addAddresses(victim.self);
-    await until(() => sender.peers().length === 1, 'connection', 60_000);
+    await until('connection', () => sender.peers().length === 1);
     await fuzz(60, noise, async (bytes) => {
       const before = { ...seen };
       sender.send(victim.self.id, GOSSIP_CHANNEL, bytes);
       sender.send(victim.self.id, 'direct', bytes);
       sender.publish('news', bytes);
-      await until(() => seen.direct > before.direct && seen.gossip > before.gossip, 'delivery', 50_000);
+      await until('delivery', () => seen.direct > before.direct && seen.gossip > before.gossip);
     });
   });
 
@@ -197,7 +197,7 @@ describe('listeners of a node, given fuzzed input', function () {
     await friend.start();
     cleanups.push(() => friend.stop());
     friend.addAddresses(victim.self);
-    await until(() => victim.peers().length > 0, 'connection', 60_000);
+    await until('connection', () => victim.peers().length > 0);
     assert.deepEqual(
       victim.peers().map(({ name }) => name),
       ['friend'],

@@ -19,7 +19,7 @@ import { acmeController } from '../../../src/control/controllers/gateway/acme/co
 import { acmeIssuer } from '../../../src/control/controllers/gateway/acme/issuer.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { freePort } from '../../support/ports.js';
-import { eventually, makeCertificate, ProxyBench } from './harness.js';
+import { untilPassing, makeCertificate, ProxyBench } from './harness.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { ManualMajority } from '../../../src/testing/manual-majority.js';
 import { providerSecret, startNameServer, type NameServer } from '../dns-providers/name-server.js';
@@ -112,7 +112,7 @@ describe('certificates for Ingresses', function () {
         stdio: 'ignore',
       }),
     );
-    await eventually(() => tlsAnswer(api));
+    await untilPassing(() => tlsAnswer(api));
     return { url: `https://localhost:${api}/dir`, certificate: crt };
   }
 
@@ -145,33 +145,33 @@ describe('certificates for Ingresses', function () {
 
   it('are got, kept as Secrets, and shown to clients', async () => {
     await ingress('web', 'www.example.com');
-    await eventually(async () => {
+    await untilPassing(async () => {
       const { headers } = await bench.ask('/', 'www.example.com', { tls: true });
       assert.equal(headers['x-pod'], 'a1');
       assert.equal(certificateOf('web').checkHost('www.example.com'), 'www.example.com');
       assert.match(certificateOf('web').issuer, /Pebble/);
     });
-    await eventually(() => assert.match(events(), /^CertificateIssued/m));
+    await untilPassing(() => assert.match(events(), /^CertificateIssued/m));
   });
 
   it('are got again with the account of before, whose address may have changed', async () => {
     await ingress('second', 'second.example.com');
-    await eventually(() => assert.ok(certificateOf('second').checkHost('second.example.com')));
+    await untilPassing(() => assert.ok(certificateOf('second').checkHost('second.example.com')));
     const data = { email: 'ann@example.com' };
     await bench.client.patch<ConfigMap>(CONFIGMAPS, 'kube-system', 'skein-acme', 'merge', { data });
     await ingress('third', 'third.example.com');
-    await eventually(() => assert.ok(certificateOf('third').checkHost('third.example.com')));
+    await untilPassing(() => assert.ok(certificateOf('third').checkHost('third.example.com')));
   });
 
   it('are issued for a wildcard by DNS-01 once a provider allows it and its key is right', async () => {
     await ingress('all', '*.apps.example.com', 'apps.example.com');
-    await eventually(() => assert.match(events(), /a wildcard certificate needs a DNS provider/));
+    await untilPassing(() => assert.match(events(), /a wildcard certificate needs a DNS provider/));
     const data = { ...names.secretData('ns'), domains: 'apps.example.com' };
     await bench.client.create<Secret>(SECRETS, providerSecret({ ...data, tsigSecret: 'd3Jvbmc=' }));
-    await eventually(() => assert.match(events(), /^CertificateNotIssued: .*the TSIG secret is wrong/m));
+    await untilPassing(() => assert.match(events(), /^CertificateNotIssued: .*the TSIG secret is wrong/m));
 
     await bench.client.patch<Secret>(SECRETS, 'kube-system', 'zone', 'merge', { data: providerSecret(data).data });
-    await eventually(async () => {
+    await untilPassing(async () => {
       assert.deepEqual(certificateOf('all').subjectAltName?.split(', ').toSorted(), [
         'DNS:*.apps.example.com',
         'DNS:apps.example.com',
@@ -185,13 +185,13 @@ describe('certificates for Ingresses', function () {
 
   it('are issued for a host without an address by DNS-01, together with one by HTTP-01', async () => {
     await ingress('private', 'private.apps.example.com', 'third.example.com');
-    await eventually(() => assert.ok(certificateOf('private').checkHost('private.apps.example.com')));
+    await untilPassing(() => assert.ok(certificateOf('private').checkHost('private.apps.example.com')));
     assert.ok(certificateOf('private').checkHost('third.example.com'));
   });
 
   it('report a provider whose settings are wrong', async () => {
     await bench.client.create<Secret>(SECRETS, providerSecret({ provider: 'route53' }, 'other'));
-    await eventually(() =>
+    await untilPassing(() =>
       assert.match(events(), /^InvalidDnsProvider: Secret kube-system\/other: provider must be one of/m),
     );
   });

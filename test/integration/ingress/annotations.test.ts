@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { INGRESSCLASSES, INGRESSES, SECRETS } from '../../../src/api/resource.js';
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
-import { base64, eventually, ProxyBench, type Answer, type Question } from './harness.js';
+import { base64, untilPassing, ProxyBench, type Answer, type Question } from './harness.js';
 
 interface Row {
   readonly annotations: Readonly<Record<string, string>>;
@@ -219,7 +219,7 @@ describe('annotations of ingress-nginx by HAProxy', function () {
     await ingress('main', 'canary.com', 'a', {});
     const by = { 'canary-by-header': 'x-new', 'canary-by-cookie': 'new', 'canary-weight': '100' };
     await ingress('canary', 'canary.com', 'b', { canary: 'true', ...by });
-    await eventually(async () => assert.equal(await bench.podOf('/', 'canary.com'), 'b1'));
+    await untilPassing(async () => assert.equal(await bench.podOf('/', 'canary.com'), 'b1'));
     await bench.settled();
   });
 

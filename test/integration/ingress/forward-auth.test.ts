@@ -9,7 +9,7 @@ import { ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, SERVICES } from '../../../sr
 import type { Service } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
-import { eventually, ProxyBench } from './harness.js';
+import { untilPassing, ProxyBench } from './harness.js';
 
 const HOST = 'app.com';
 const AUTH = '/oauth2/auth';
@@ -70,7 +70,7 @@ describe('Ingresses with an authenticator', function () {
     await ingress('itself', '/loop', { 'auth-url': `http://$host/loop` });
     await ingress('direct', '/direct', { 'auth-url': `http://127.0.0.1:${port}${AUTH}`, 'auth-method': 'POST' });
     await ingress('snippet', '/snippet', { 'auth-url': url, 'auth-snippet': 'proxy_set_header X-Role admin;' });
-    await eventually(async () => assert.equal(await statusOf('/direct', ann), 200));
+    await untilPassing(async () => assert.equal(await statusOf('/direct', ann), 200));
   });
 
   after(async () => {
@@ -125,7 +125,7 @@ describe('Ingresses with an authenticator', function () {
   it('closes what it cannot guard, also where another Ingress has a shorter path', async () => {
     assert.equal(await statusOf('/elsewhere'), 200);
     assert.equal(await statusOf('/snippet', ann), 503);
-    await eventually(() =>
+    await untilPassing(() =>
       assert.match(bench.events.join('\n'), /^snippet AnnotationNotUsed: auth-snippet is not supported/m),
     );
     assert.equal(await statusOf('/loop', ann), 503);
@@ -176,10 +176,10 @@ describe('Ingresses with an authenticator where HAProxy has no Lua', function ()
         },
       });
     }
-    await eventually(async () => assert.equal((await bench.ask('/secret', HOST)).status, 503));
+    await untilPassing(async () => assert.equal((await bench.ask('/secret', HOST)).status, 503));
     assert.equal((await bench.ask('/', HOST)).status, 200);
     const told = /^secret RouteNotUsed: this HAProxy was built without Lua/m;
-    await eventually(() => assert.match(bench.events.join('\n'), told));
+    await untilPassing(() => assert.match(bench.events.join('\n'), told));
     for (const name of ['open', 'secret']) await bench.client.delete(INGRESSES, 'ns', name);
     await bench.stop();
     return undefined;

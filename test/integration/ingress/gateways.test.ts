@@ -13,7 +13,7 @@ import { CONFIGMAPS, SERVICES } from '../../../src/api/resource.js';
 import type { ConfigMap } from '../../../src/api/types/core-v1.js';
 import type { Gateway, GatewayClass, HTTPRoute, HTTPRouteRule, Listener } from '../../../src/api/types/gateway-v1.js';
 import { freePort } from '../../support/ports.js';
-import { eventually, ProxyBench, type Question } from './harness.js';
+import { untilPassing, ProxyBench, type Question } from './harness.js';
 
 describe('Gateways by HAProxy', function () {
   this.timeout(60_000);
@@ -58,7 +58,7 @@ describe('Gateways by HAProxy', function () {
     });
   const to = (...names: string[]) => ({ backendRefs: names.map((name) => ({ name, port: 80 })) });
   const served = (host: string, question?: Question, path = '/') =>
-    eventually(async () => assert.notEqual((await bench.ask(path, host, question)).status, 404));
+    untilPassing(async () => assert.notEqual((await bench.ask(path, host, question)).status, 404));
 
   it('chooses by path, method, headers and query, the closest match first', async () => {
     await route(
@@ -194,7 +194,7 @@ describe('Gateways by HAProxy', function () {
       spec: { ports: [{ port: 80, name: 'http' }] },
     } as object as HTTPRoute);
     await route(['lent.com'], [{ backendRefs: [{ name: 'lent', namespace: 'other', port: 80 }] }]);
-    await eventually(async () => assert.equal((await bench.ask('/', 'lent.com')).status, 500));
+    await untilPassing(async () => assert.equal((await bench.ask('/', 'lent.com')).status, 500));
     await bench.client.create(REFERENCEGRANTS, {
       metadata: { namespace: 'other', name: 'grant' },
       spec: {
@@ -203,14 +203,14 @@ describe('Gateways by HAProxy', function () {
       },
     } as object as HTTPRoute);
     // It may be used now, and has no pods.
-    await eventually(async () => assert.equal((await bench.ask('/', 'lent.com')).status, 503));
+    await untilPassing(async () => assert.equal((await bench.ask('/', 'lent.com')).status, 503));
   });
 
   it('keeps listeners apart by port, name and section', async () => {
     await route(['x.inner.com', 'own.inner.com'], [to('a')], 'inner');
     await route([], [to('b')], 'own');
     const at = { port: other };
-    await eventually(async () => assert.equal(await bench.podOf('/', 'own.inner.com', at), 'b1'));
+    await untilPassing(async () => assert.equal(await bench.podOf('/', 'own.inner.com', at), 'b1'));
     assert.equal(await bench.podOf('/', 'x.inner.com', at), 'a1');
     assert.equal((await bench.ask('/', 'y.inner.com', at)).status, 404);
     assert.equal((await bench.ask('/', 'x.inner.com')).status, 404);
@@ -237,7 +237,7 @@ describe('Gateways by HAProxy', function () {
     await bench.client.create<ConfigMap>(CONFIGMAPS, { metadata, data });
     const pods = (at: string) =>
       Promise.all(['/', '/first', '/second', '/shared'].map((path) => bench.podOf(path, 'any.com', { port, at })));
-    await eventually(async () => assert.deepEqual(await pods('127.0.0.3'), ['b1', 'b1', 'b1', 'b1']));
+    await untilPassing(async () => assert.deepEqual(await pods('127.0.0.3'), ['b1', 'b1', 'b1', 'b1']));
     assert.deepEqual(await pods('127.0.0.2'), ['a1', 'a1', 'a1', 'a1']);
     assert.deepEqual(await pods('127.0.0.1'), ['a1', 'a1', 'a1', 'a1']);
     assert.equal((await bench.ask('/', 'match.com', { at: '127.0.0.2' })).status, 404, 'another Gateway has this port');
@@ -250,7 +250,7 @@ describe('Gateways by HAProxy', function () {
     const sent = await bench.ask('/copy?x=1', 'a.b.mirror.com', { tls: true, method: 'POST', body: 'text' });
     assert.equal(sent.headers['x-pod'], 'a1');
     const copies = () => bench.heard.filter(({ url, pod }) => url === '/copy?x=1' && pod === 'b1');
-    await eventually(() =>
+    await untilPassing(() =>
       assert.deepEqual(
         copies().map(({ method, body }) => [method, body]),
         [['POST', 'text']],
@@ -274,7 +274,7 @@ describe('Gateways by HAProxy', function () {
       metadata: { namespace: 'ns', name: 'ended' },
       spec: { parentRefs: [{ name: 'passing' }], hostnames: ['ended.com'], rules: [to('b')] },
     });
-    await eventually(async () => assert.equal(await bench.podOf('/', 'ended.com', { tls: true, port }), 'b1'));
+    await untilPassing(async () => assert.equal(await bench.podOf('/', 'ended.com', { tls: true, port }), 'b1'));
     // The pod speaks plain HTTP: what it answers to a greeting in TLS is not TLS, and comes from nobody else.
     const error = await new Promise<Error>((resolve, reject) => {
       const socket = connect({ host: '127.0.0.1', port, servername: 'pass.com', rejectUnauthorized: false });
@@ -293,7 +293,7 @@ describe('Gateways by HAProxy', function () {
         rules: [{ matches: [{ method: { service: 'shop.Orders', method: 'List' } }], ...to('grpc') }],
       },
     } as object as HTTPRoute);
-    await eventually(async () => assert.equal(await bench.podOf('/shop.Orders/List', 'grpc.com'), 'h2'));
+    await untilPassing(async () => assert.equal(await bench.podOf('/shop.Orders/List', 'grpc.com'), 'h2'));
     assert.equal((await bench.ask('/shop.Orders/Make', 'grpc.com')).status, 404);
   });
 });

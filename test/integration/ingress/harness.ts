@@ -8,7 +8,6 @@ import { request as httpsRequest } from 'node:https';
 import { type AddressInfo, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { systemClock } from '../../../src/base/clock.js';
 import type { Command } from '../../../src/host/command.js';
@@ -27,6 +26,7 @@ import { removeHaproxy } from '../../../src/node/ingress/haproxy-process.js';
 import { IngressProxy, type IngressProxyOptions } from '../../../src/node/ingress/ingress-proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { freePort } from '../../support/ports.js';
+import { eventually } from '../../support/eventually.js';
 
 export interface Answer {
   readonly status: number;
@@ -140,7 +140,7 @@ export class ProxyBench {
     for (let round = 0; round < 2; round++) {
       const name = `marker-${++this.markers}`;
       await this.ingress(name, { host: `${name}.test`, service: 'a' });
-      await eventually(async () => assert.equal((await this.ask('/', `${name}.test`)).status, 200));
+      await untilPassing(async () => assert.equal((await this.ask('/', `${name}.test`)).status, 200));
     }
   }
 
@@ -274,18 +274,9 @@ const PODS = ['a1', 'a2', 'b1', 'h2'] as const;
 
 export const base64 = (text: string) => Buffer.from(text).toString('base64');
 
-export async function eventually(check: () => unknown): Promise<void> {
-  const until = Date.now() + 45_000;
-  for (;;) {
-    try {
-      await check();
-      return;
-    } catch (error) {
-      if (Date.now() > until) throw error;
-      await pause(50);
-    }
-  }
-}
+/** Runs assertions until they pass. They must not return `false`, so that a condition that is passed by mistake can fail. */
+export const untilPassing = (assertions: () => unknown) =>
+  eventually('the assertions pass', 45_000, async () => (await assertions()) !== false);
 
 export async function makeCertificate(
   directory: string,

@@ -10,7 +10,7 @@ import type { Secret } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { HTTPIngressPath, Ingress, IngressClass, IngressSpec } from '../../../src/api/types/networking-v1.js';
 import { freePort } from '../../support/ports.js';
-import { base64, eventually, ProxyBench } from './harness.js';
+import { base64, untilPassing, ProxyBench } from './harness.js';
 import { conf } from '../../../src/node/ingress/emitter.js';
 
 describe('Ingresses by HAProxy', function () {
@@ -53,7 +53,7 @@ describe('Ingresses by HAProxy', function () {
 
   it('finds the longest path, element by element, and exact ones first', async () => {
     await ingress('paths', 'example.com', [to('a'), to('b', '/api'), to('a', '/api/old', 'Exact')]);
-    await eventually(async () => assert.equal(await podOf('/'), 'a1'));
+    await untilPassing(async () => assert.equal(await podOf('/'), 'a1'));
     for (const [path, pod] of [
       ['/api', 'b1'],
       ['/api/x?y=1', 'b1'],
@@ -84,7 +84,7 @@ describe('Ingresses by HAProxy', function () {
         [`${nginx}/rewrite-target`]: '/$1',
       });
       await ingress('raw-open', host, [to('a'), to('a', '/admin/open'), to('a', '/admin/up', 'Exact')]);
-      await eventually(async () => assert.equal(await received('/admin/open'), '/admin/open'));
+      await untilPassing(async () => assert.equal(await received('/admin/open'), '/admin/open'));
     });
 
     it('forwards the path and the query as they were sent', async () => {
@@ -163,7 +163,7 @@ describe('Ingresses by HAProxy', function () {
     await bench.secret('cert', bench.certificate);
     const host = 'secure.example.com';
     await ingress('secure', host, [to('b')], {}, { tls: [{ hosts: [host], secretName: 'cert' }] });
-    await eventually(async () => assert.equal((await ask('/', host, { tls: true })).headers['x-pod'], 'b1'));
+    await untilPassing(async () => assert.equal((await ask('/', host, { tls: true })).headers['x-pod'], 'b1'));
     assert.equal((await ask('/', host, { tls: true })).shown, host);
     const plain = await ask('/x?y', host);
     assert.deepEqual([plain.status, plain.headers.location], [308, `https://${host}/x?y`]);
@@ -177,9 +177,9 @@ describe('Ingresses by HAProxy', function () {
     // JavaScript accepts a lookbehind of variable length, and PCRE does not.
     await ingress('bad', 'bad.com', [to('a', '/(?<=a+)b')], annotations);
     await ingress('good', 'good.com', [to('a')]);
-    await eventually(async () => assert.equal(await podOf('/', 'good.com'), 'a1'));
+    await untilPassing(async () => assert.equal(await podOf('/', 'good.com'), 'a1'));
     assert.equal(await podOf('/api'), 'b1');
-    await eventually(() => assert.match(bench.events.join('\n'), /^bad RouteNotUsed/m));
+    await untilPassing(() => assert.match(bench.events.join('\n'), /^bad RouteNotUsed/m));
     assert.ok(bench.events.includes('bad AnnotationNotUsed: mirror-target is not supported'));
   });
 
@@ -200,7 +200,7 @@ describe('Ingresses by HAProxy', function () {
       data: { auth: base64(`ann:${hash}\n`) },
     });
     await ingress('secret', 'n.com', [to('a', '/secret')], nginx({ 'auth-type': 'basic', 'auth-secret': 'users' }));
-    await eventually(async () => assert.equal((await ask('/secret', 'n.com')).status, 401));
+    await untilPassing(async () => assert.equal((await ask('/secret', 'n.com')).status, 401));
     const basic = { authorization: `Basic ${base64('ann:secret')}` };
     assert.equal((await ask('/secret', 'n.com', { headers: basic })).status, 200);
     assert.equal(JSON.parse((await ask('/v1/x/y?z=1', 'n.com')).body).url, '/x/y?z=1');
@@ -239,7 +239,7 @@ describe('Ingresses by HAProxy', function () {
     if ((await priorityOf(pid)) === undefined || process.getuid?.() !== 0) return this.skip();
     await writeFile(`/proc/${pid}/autogroup`, String(Number(own) + 1));
     await ingress('any', 'any.com', [to('a', '/new')], { 'ingress.skein.dev/app-root': '/new' });
-    await eventually(async () => assert.equal(await priorityOf(pid), own));
+    await untilPassing(async () => assert.equal(await priorityOf(pid), own));
     return undefined;
   });
 
@@ -258,13 +258,13 @@ describe('Ingresses by HAProxy', function () {
       }),
     );
     await bench.service('a', ['a1', 'a2']);
-    await eventually(() => assert.ok(seen.has('a2')));
+    await untilPassing(() => assert.ok(seen.has('a2')));
     await bench.service('a', ['a2']);
-    await eventually(async () =>
+    await untilPassing(async () =>
       assert.deepEqual([await podOf('/'), await podOf('/'), await podOf('/')], ['a2', 'a2', 'a2']),
     );
     await ingress('another', 'another.com', [to('a')]);
-    await eventually(async () => assert.equal(await podOf('/', 'another.com'), 'a2'));
+    await untilPassing(async () => assert.equal(await podOf('/', 'another.com'), 'a2'));
     stop = true;
     await load;
     assert.equal(await bench.worker(), before);
@@ -277,6 +277,6 @@ describe('Ingresses by HAProxy', function () {
   it('frees its ports when the last Ingress is deleted', async () => {
     for (const { metadata } of bench.client.all<Ingress>(INGRESSES))
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
-    await eventually(() => assert.rejects(ask('/'), /ECONNREFUSED/));
+    await untilPassing(() => assert.rejects(ask('/'), /ECONNREFUSED/));
   });
 });

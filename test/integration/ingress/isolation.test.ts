@@ -4,7 +4,7 @@ import { GATEWAYCLASSES, GATEWAYS, HTTPROUTES, TLSROUTES } from '../../../src/ap
 import { INGRESSCLASSES, INGRESSES } from '../../../src/api/resource.js';
 import type { Gateway, GatewayClass, HTTPRoute, TLSRoute } from '../../../src/api/types/gateway-v1.js';
 import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
-import { eventually, makeCertificate, ProxyBench, type IngressRule } from './harness.js';
+import { untilPassing, makeCertificate, ProxyBench, type IngressRule } from './harness.js';
 
 describe('Ingresses of several namespaces', function () {
   this.timeout(60_000);
@@ -13,7 +13,7 @@ describe('Ingresses of several namespaces', function () {
   /** Objects of `ns` are created first. Within one second, the name of the namespace decides in their favor too. */
   const newer = (name: string, host: string, annotations = {}, rule: Partial<IngressRule> = {}) =>
     bench.ingress(name, { namespace: 'other', service: 'theirs', host, ...rule }, annotations);
-  const reported = (pattern: RegExp) => eventually(() => assert.match(bench.events.join('\n'), pattern));
+  const reported = (pattern: RegExp) => untilPassing(() => assert.match(bench.events.join('\n'), pattern));
   const regex = { 'use-regex': 'true' };
 
   before(async function () {
@@ -97,7 +97,7 @@ describe('Ingresses of several namespaces', function () {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
-    await eventually(async () => assert.equal(await bench.podOf('/', 'alias.com'), 'b1'));
+    await untilPassing(async () => assert.equal(await bench.podOf('/', 'alias.com'), 'b1'));
     await bench.settled();
   });
 

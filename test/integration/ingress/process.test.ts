@@ -11,7 +11,7 @@ import { runOrThrow } from '../../../src/host/command.js';
 import { launchedCommand } from '../../../src/host/launcher.js';
 import { conf } from '../../../src/node/ingress/emitter.js';
 import { removeHaproxy } from '../../../src/node/ingress/haproxy-process.js';
-import { base64, eventually, makeCertificate, ProxyBench, type BenchOptions } from './harness.js';
+import { base64, untilPassing, makeCertificate, ProxyBench, type BenchOptions } from './harness.js';
 
 const start = ({ prepare, ...options }: BenchOptions) =>
   ProxyBench.start({
@@ -48,7 +48,7 @@ async function earlierRelease(bench: ProxyBench): Promise<void> {
     '-p',
     join(legacy, 'pid'),
   ]);
-  await eventually(async () =>
+  await untilPassing(async () =>
     assert.ok((await bench.ask('/')).status === 202 && (await readFile(join(legacy, 'pid'), 'utf8'))),
   );
 
@@ -60,7 +60,7 @@ describe('the HAProxy process', function () {
   let bench: ProxyBench;
   const sockets: Socket[] = [];
   const served = (host: string, path = '/') =>
-    eventually(async () => assert.equal(await bench.podOf(path, host), 'a1'));
+    untilPassing(async () => assert.equal(await bench.podOf(path, host), 'a1'));
 
   async function webSocket(): Promise<Socket> {
     const socket = connect(bench.httpPort, '127.0.0.1').on('error', () => undefined);
@@ -101,7 +101,7 @@ describe('the HAProxy process', function () {
   it('applies changes of hosts, paths and certificates without a reload', async () => {
     await bench.ingress('first', { host: 'first.com', service: 'a' });
     await bench.ingress('unused', { host: 'unused.com', service: 'b' });
-    await eventually(async () => assert.equal(await bench.podOf('/', 'unused.com'), 'b1'));
+    await untilPassing(async () => assert.equal(await bench.podOf('/', 'unused.com'), 'b1'));
     await bench.settled();
     const worker = await bench.worker();
 
@@ -111,12 +111,12 @@ describe('the HAProxy process', function () {
     await bench.secret('cert', await makeCertificate(bench.directory, 'one'));
     await bench.ingress('tls', { host: 'a.tls.com', service: 'a', tls: { secretName: 'cert', hosts: ['*.tls.com'] } });
     const shows = (name: string) =>
-      eventually(async () => assert.equal((await bench.ask('/', 'a.tls.com', { tls: true })).shown, name));
+      untilPassing(async () => assert.equal((await bench.ask('/', 'a.tls.com', { tls: true })).shown, name));
     await shows('one');
     await served('x.wild.com', '/a;b<<');
     await served('regex.com', '/12');
-    await eventually(async () => assert.equal((await bench.ask('/', 'a.tls.com')).status, 308));
-    await eventually(async () => assert.equal((await bench.ask('/', 'unused.com')).status, 404));
+    await untilPassing(async () => assert.equal((await bench.ask('/', 'a.tls.com')).status, 308));
+    await untilPassing(async () => assert.equal((await bench.ask('/', 'unused.com')).status, 404));
 
     const { crt, key } = await makeCertificate(bench.directory, 'two');
     await bench.client.patch(SECRETS, 'ns', 'cert', 'merge', {
@@ -136,7 +136,7 @@ describe('the HAProxy process', function () {
       await served(`reload-${i}.com`);
       await webSocket();
     }
-    await eventually(async () => {
+    await untilPassing(async () => {
       const old = (await bench.runtime(conf`show proc`, 'master')).split('# old workers')[1];
       assert.equal(old?.match(/^\d+ +worker/gm)?.length, 2);
     });
@@ -173,7 +173,7 @@ describe('Ingresses behind a proxy', function () {
     );
     const ask = (chain: string, at = '127.0.0.1') =>
       proxy.ask('/', 'web.com', { at, headers: { 'x-forwarded-for': chain, 'x-forwarded-proto': 'https' } });
-    await eventually(async () => assert.equal((await ask('192.0.2.1')).status, 200));
+    await untilPassing(async () => assert.equal((await ask('192.0.2.1')).status, 200));
     assert.deepEqual(forwarded((await ask('192.0.2.66, 192.0.2.1, 10.1.1.1')).body), ['192.0.2.1', 'https', '443']);
     assert.equal((await ask('192.0.2.1, 192.0.2.66')).status, 403);
     assert.equal((await ask('192.0.2.1', '::1')).status, 308);
@@ -189,7 +189,7 @@ describe('Ingresses behind a proxy', function () {
       { host: 'web.com', service: 'a', path: '/guarded' },
       { 'auth-url': 'http://$host/' },
     );
-    await eventually(async () => assert.equal(await proxy.podOf('/guarded', 'web.com', { at: '::1' }), 'a1'));
+    await untilPassing(async () => assert.equal(await proxy.podOf('/guarded', 'web.com', { at: '::1' }), 'a1'));
     const socket = connect(proxy.httpPort, '127.0.0.1');
     socket.write(
       'PROXY TCP4 192.0.2.1 192.0.2.2 40000 8080\r\nGET / HTTP/1.0\r\nHost: web.com\r\nX-Forwarded-Proto: https\r\n\r\n',
@@ -215,12 +215,12 @@ describe('an HAProxy that is too old', function () {
     if (!bench) return this.skip();
     try {
       await bench.ingress('web', { host: 'web.com', service: 'a' });
-      await eventually(() => assert.ok(asked >= 3));
+      await untilPassing(() => assert.ok(asked >= 3));
       assert.deepEqual(bench.events, [
         'web ProxyUnavailable: node n does not serve it: haproxy 2.4.24 is too old: Ingresses and Gateways need 2.6 or later',
       ]);
       isOld = false;
-      await eventually(async () => assert.equal(await bench.podOf('/', 'web.com'), 'a1'));
+      await untilPassing(async () => assert.equal(await bench.podOf('/', 'web.com'), 'a1'));
     } finally {
       await bench.stop();
     }

@@ -17,6 +17,7 @@ import { createProxy } from '../../../src/node/proxy/proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { serviceOf } from '../../unit/fuzz/tenant-objects.js';
 import { TwoNodes } from './lab.js';
+import { waiter } from '../../support/eventually.js';
 
 describe('faulty objects on a node', function () {
   this.timeout(120_000);
@@ -40,13 +41,7 @@ describe('faulty objects on a node', function () {
   const running: { stop(): Promise<void> }[] = [nodes];
   const output = (program: string, ...args: string[]) => runOrThrow(lab.commandOf(1), program, args);
 
-  async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-    const end = systemClock.monotonicMs() + 90_000;
-    while (!(await condition())) {
-      assert.ok(systemClock.monotonicMs() < end, `timed out; events: ${[...events].join('\n')}`);
-      await systemClock.sleep(20);
-    }
-  }
+  const until = waiter(90_000, { pollMs: 20, failOnError: true, describe: () => [...events].join('\n') });
 
   before(async function () {
     if (process.getuid?.() !== 0) {

@@ -14,16 +14,11 @@ import { NodeNetwork } from '../../../src/node/network/network.js';
 import { createProxy, type Proxy } from '../../../src/node/proxy/proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { TwoNodes, type Place } from './lab.js';
+import { waiter } from '../../support/eventually.js';
 
 const PATIENCE_MS = 60_000;
 
-async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  const end = systemClock.monotonicMs() + PATIENCE_MS;
-  while (!(await condition())) {
-    if (systemClock.monotonicMs() > end) throw new Error(`timed out: ${what}`);
-    await systemClock.sleep(20);
-  }
-}
+const until = waiter(PATIENCE_MS, { pollMs: 20, failOnError: true });
 
 async function fetchText(from: Place, url: string): Promise<string> {
   const { code, stdout, stderr } = await from.run('curl', '-gsS', '-m', '3', url);

@@ -13,6 +13,7 @@ import { IptablesProxier } from '../../../src/node/proxy/iptables-proxier.js';
 import { createProxy, type Proxy } from '../../../src/node/proxy/proxy.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { TwoNodes, type Place } from './lab.js';
+import { waiter } from '../../support/eventually.js';
 
 const log = silentLogger;
 
@@ -24,13 +25,7 @@ async function fetchText(from: Place, url: string): Promise<string> {
 /** Mending waits for fifty times what a look at all rules takes, so on a busy machine for a while. */
 const PATIENCE_MS = 90_000;
 
-async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  const end = systemClock.monotonicMs() + PATIENCE_MS;
-  while (!(await condition())) {
-    if (systemClock.monotonicMs() > end) throw new Error(`timed out: ${what}`);
-    await systemClock.sleep(20);
-  }
-}
+const until = waiter(PATIENCE_MS, { pollMs: 20, failOnError: true });
 
 for (const mode of ['direct', 'vxlan'] as const) {
   describe(`pods and Services on two nodes (${mode})`, function () {

@@ -23,6 +23,7 @@ import type { PathStatus } from '../../../src/node/network/paths/status.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { inNamespace, TwoNodes } from './lab.js';
 import { MemoryMesh } from './memory-mesh.js';
+import { waiter } from '../../support/eventually.js';
 
 /** What every pod serves: many full packets of a text that routers look for. */
 export const SECRET = 'pod-secret';
@@ -190,18 +191,15 @@ export class Sites {
     return runOrThrow(inNamespace(this.namespaceOf(place)), 'sh', ['-ec', script]);
   }
 
-  async until(what: string, condition: () => unknown): Promise<void> {
-    const end = systemClock.monotonicMs() + PATIENCE_MS;
-    while (!(await condition())) {
-      if (systemClock.monotonicMs() > end) {
-        const paths = [...this.hosts].map(
-          ([name, { running }]) => `${name}: ${JSON.stringify(running?.network.paths())}`,
-        );
-        throw new Error([`timed out: ${what}`, ...paths, ...this.log.slice(-30)].join('\n'));
-      }
-      await systemClock.sleep(50);
-    }
-  }
+  readonly until = waiter(PATIENCE_MS, {
+    failOnError: true,
+    describe: () => {
+      const paths = [...this.hosts].map(
+        ([name, { running }]) => `${name}: ${JSON.stringify(running?.network.paths())}`,
+      );
+      return [...paths, ...this.log.slice(-30)].join('\n');
+    },
+  });
 
   async close(): Promise<void> {
     // A wireguard-go keeps its namespace alive until its device is deleted.

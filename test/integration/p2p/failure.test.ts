@@ -31,7 +31,7 @@ async function startChild(name: string, others: readonly string[], options: Memb
     if (first) usage.push(JSON.parse(line) as Child['usage'][number]);
     else first = JSON.parse(line) as { id: PeerId; address: string };
   });
-  await until(() => first !== undefined, `${name} to start`);
+  await until(`${name} to start`, () => first !== undefined);
   return { process: child, ...first!, usage };
 }
 
@@ -54,8 +54,8 @@ describe('peers in processes of their own', function () {
       children.push(child);
       addresses.push(child.address);
     }
-    await until(() => membership.alive().length === count + 1, 'all to be alive');
-    await until(() => children.every((child) => child.usage.at(-1)?.peers === count + 1), 'all to see all');
+    await until('all to be alive', () => membership.alive().length === count + 1);
+    await until('all to see all', () => children.every((child) => child.usage.at(-1)?.peers === count + 1));
   }
 
   afterEach(async () => {
@@ -67,7 +67,7 @@ describe('peers in processes of their own', function () {
 
   async function timeUntil(id: PeerId, wanted: string): Promise<number> {
     const begunMs = performance.now();
-    await until(() => livenessOf(id) === wanted, `${wanted}`);
+    await until(`${wanted}`, () => livenessOf(id) === wanted);
     return performance.now() - begunMs;
   }
 
@@ -96,7 +96,7 @@ describe('peers in processes of their own', function () {
     await begin(2);
     const child = children[1]!;
     const from = child.usage.length + 2;
-    await until(() => child.usage.length >= from + 4, 'measurements');
+    await until('measurements', () => child.usage.length >= from + 4);
     const samples = child.usage.slice(from);
     const cpu = samples.reduce((sum, sample) => sum + sample.cpu, 0) / samples.length;
     report(`      idle with 3 peers: ${(cpu * 100).toFixed(1)} % of a core, ${samples[0]!.rssMb.toFixed(0)} MB`);

@@ -17,13 +17,9 @@ import { StoreUnavailable } from '../../../src/store/object-store.js';
 import { ReplicaStorage, storedRecord } from '../../../src/store/replication/storage.js';
 import { FrameLog } from '../../../src/store/replication/frame-log.js';
 import { makeReplica, put, textOf, type LoneOptions } from './lone-replica.js';
+import { waiter } from '../../support/eventually.js';
 
-async function until(what: string, condition: () => boolean, ms = 20_000): Promise<void> {
-  for (let waited = 0; !condition(); waited += 10) {
-    assert.ok(waited < ms, `waited for ${what}`);
-    await systemClock.sleep(10);
-  }
-}
+const until = waiter(20_000, { pollMs: 10, failOnError: true });
 
 describe('a replica and its disk', () => {
   let dir: string;

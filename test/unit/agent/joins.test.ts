@@ -100,7 +100,7 @@ describe('joining a peer that cannot be reached', function () {
     const joinPort = () => witness.peerMesh.peers().find(({ name }) => name === 'witness')?.attributes['joinPort'];
     assert.equal(joinPort(), undefined);
     home.mesh.transport.addAddresses(witness.transport.self);
-    await until(() => joinPort() !== undefined, 'the port of the witness', 30_000);
+    await until('the port of the witness', () => joinPort() !== undefined);
     const address = `${HOST}:${String(joinPort())}`;
     const silent = await listening((socket) => stops.push(() => socket.destroy()));
     const result = await join(systemClock, await home.token([`${HOST}:${silent.port}`, address]), joiner);
@@ -130,7 +130,7 @@ describe('joining a peer that cannot be reached', function () {
     const joined = await libp2pPeer('new', { privateKey, listen: { host: HOST, port } });
     await joined.start();
     stops.push(() => joined.stop());
-    await until(() => joined.peers().length === 1, 'the peer', 30_000);
+    await until('the peer', () => joined.peers().length === 1);
   });
 
   it('names its other addresses in tokens, refuses a bad --dial, and is not moved by a refused join', async () => {

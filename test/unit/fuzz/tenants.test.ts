@@ -34,6 +34,7 @@ import { FUZZ_SCALE, FUZZ_SEED } from './fuzz.js';
 import { excessGrowth, times } from './growth.js';
 import { addressOf } from './large-objects.js';
 import { ingressOf, metadataOf, podWithTerms, policyOf, runningPod, serviceOf, sliceOf } from './tenant-objects.js';
+import { waiter } from '../../support/eventually.js';
 
 const overBudget = (problems: readonly Problem[]) =>
   problems.filter(({ reason }) => reason === OVER_BUDGET).map(({ object }) => keyOf(object));
@@ -345,10 +346,7 @@ describe('budgets of namespaces', function () {
       const told = (name: string) =>
         client.all<Event>(EVENTS).find(({ type, involvedObject }) => type === 'Warning' && involvedObject.name === name)
           ?.message ?? '';
-      const until = async (condition: () => unknown) => {
-        for (const end = Date.now() + 60_000; !condition(); await systemClock.sleep(5))
-          assert.ok(Date.now() < end, condition.toString());
-      };
+      const until = waiter(60_000, { pollMs: 5, failOnError: true });
       await scheduler.start();
       try {
         await until(() => isPlaced('shop-17') && ['o14', 'o15', 'o16'].every(told));

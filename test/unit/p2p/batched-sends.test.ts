@@ -23,12 +23,12 @@ describe('what is sent to a peer', () => {
     one.onMessage('ping', () => answers++);
     two.onMessage('ping', (from, message) => two.send(from, 'ping', message));
     two.addAddresses(one.self);
-    await until(() => one.peers().length === 1 && two.peers().length === 1, 'to connect');
+    await until('to connect', () => one.peers().length === 1 && two.peers().length === 1);
     const round = async () => {
       const before = answers;
       one.send(two.self.id, 'ping', new Uint8Array(3_000));
       one.send(two.self.id, 'other', new Uint8Array(100));
-      await until(() => answers > before, 'the answer');
+      await until('the answer', () => answers > before);
     };
     await round();
     return round;
@@ -51,7 +51,7 @@ describe('what is sent to a peer', () => {
     await new Promise<void>((resolve) => narrow.listen(0, '127.0.0.1', resolve));
     try {
       one.addAddresses({ id: two.self.id, addresses: [`127.0.0.1:${(narrow.address() as AddressInfo).port}`] });
-      await until(() => one.peers().length === 1 && two.peers().length === 1, 'to connect');
+      await until('to connect', () => one.peers().length === 1 && two.peers().length === 1);
       // Channels enough that their windows together are more than the kernel's buffers hold.
       const channels = Array.from({ length: 40 }, (_, at) => ({
         name: `c${at}`,
@@ -71,7 +71,7 @@ describe('what is sent to a peer', () => {
           missing++;
         }
       }
-      await until(() => missing === 0, 'all messages');
+      await until('all messages', () => missing === 0);
       for (const { sent, got } of channels) assert.equal(got.digest('hex'), sent.digest('hex'));
     } finally {
       for (const socket of sockets) socket.destroy();

@@ -29,20 +29,20 @@ describe('a second instance of a peer', () => {
   it('is refused and told why, while the original keeps its connection', async () => {
     const [key, other] = [await newPeerKey(), await peer(await newPeerKey(), { id: 'other', uptimeMs: 0 })];
     const original = await peer(key, { id: 'original', uptimeMs: 900_000 }, other);
-    await until(() => other.peers().length === 1 && original.peers().length === 1, 'the original connects');
+    await until('the original connects', () => other.peers().length === 1 && original.peers().length === 1);
     let drops = 0;
     other.subscribe({ onConnected: () => undefined, onDisconnected: () => drops++ });
     const clone = await peer(key, { id: 'clone', uptimeMs: 20_000 }, other);
-    await until(() => isToldSo(clone), 'the clone is told');
+    await until('the clone is told', () => isToldSo(clone));
     assert.deepEqual([drops, other.peers()[0]?.name, isToldSo(original)], [0, 'original', false]);
   });
 
   it('gives way to the original although it connected first', async () => {
     const [key, other] = [await newPeerKey(), await peer(await newPeerKey(), { id: 'other', uptimeMs: 0 })];
     const clone = await peer(key, { id: 'clone', uptimeMs: 20_000 }, other);
-    await until(() => other.peers().length === 1, 'the clone connects');
+    await until('the clone connects', () => other.peers().length === 1);
     const original = await peer(key, { id: 'original', uptimeMs: 900_000 }, other);
-    await until(() => isToldSo(clone), 'the clone is told');
+    await until('the clone is told', () => isToldSo(clone));
     assert.deepEqual([other.peers()[0]?.name, isToldSo(original)], ['original', false]);
   });
 

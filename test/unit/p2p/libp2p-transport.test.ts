@@ -55,7 +55,7 @@ describe('Libp2pTransport', () => {
     const [inside, stranger] = [await peer('a'), await peer('x', { clusterSecret: new Uint8Array(32).fill(8) })];
     const door = await relayTo(inside);
     stranger.addAddresses({ addresses: [door.address] });
-    await until(() => door.closed >= 2, 'two dials to come to nothing');
+    await until('two dials to come to nothing', () => door.closed >= 2);
     assert.deepEqual([inside.peers(), stranger.peers()], [[], []]);
     await stranger.stop();
     door.stop();
@@ -65,9 +65,9 @@ describe('Libp2pTransport', () => {
     const admission = { ...openAdmission, admit: () => ({ ok: false, reason: 'it has no proof' }) as const };
     const [inside, stranger] = [await peer('a', { admission }), await peer('x')];
     stranger.addAddresses(inside.self);
-    await until(() => warnings.some((fields) => fields?.['reason'] === 'it has no proof'), 'the log line');
+    await until('the log line', () => warnings.some((fields) => fields?.['reason'] === 'it has no proof'));
     assert.deepEqual(inside.peers(), []);
-    await until(() => stranger.peers().length === 0, 'the stranger to be dropped');
+    await until('the stranger to be dropped', () => stranger.peers().length === 0);
   });
 
   it('drops a peer that is denied later, and lets it not come back', async () => {
@@ -77,11 +77,11 @@ describe('Libp2pTransport', () => {
     });
     const two = await peer('b');
     two.addAddresses(one.self);
-    await until(() => one.peers().length === 1, 'to connect');
+    await until('to connect', () => one.peers().length === 1);
     denied.add(two.self.id);
     one.enforceDenials();
     assert.deepEqual(one.peers(), []);
-    await until(() => two.refusals().length > 0, 'to be told');
+    await until('to be told', () => two.refusals().length > 0);
     assert.deepEqual([one.peers(), two.peers()], [[], []]);
     const told = two.refusals().map(({ peer: by, reason, by: who }) => [by, reason, who]);
     assert.deepEqual(told, [[one.self.id, 'it was removed', 'peer']]);
@@ -94,13 +94,13 @@ describe('Libp2pTransport', () => {
       one.subscribe({ onConnected: () => told++, onDisconnected: () => told-- });
       one.addAddresses({ addresses: two.self.addresses });
       two.addAddresses({ addresses: one.self.addresses });
-      await until(() => one.peers().length === 1 && two.peers().length === 1, 'to connect');
+      await until('to connect', () => one.peers().length === 1 && two.peers().length === 1);
       await settle(150);
-      await until(() => told === 1, 'one connection to be left');
+      await until('one connection to be left', () => told === 1);
       let got = 0;
       two.onMessage('x', () => got++);
       assert.ok(one.send(two.self.id, 'x', new Uint8Array(1)));
-      await until(() => got === 1, 'a message');
+      await until('a message', () => got === 1);
     }
   });
 
@@ -117,11 +117,11 @@ describe('Libp2pTransport', () => {
     const [one, two] = [await peer('a', { book, privateKey }), await peer('b')];
     assert.equal(one.self.id, peerIdOf(privateKey));
     one.addAddresses({ addresses: two.self.addresses });
-    await until(() => one.peers().length === 1, 'to connect');
+    await until('to connect', () => one.peers().length === 1);
     await one.stop();
     assert.deepEqual(saved, [{ id: two.self.id, addresses: two.self.addresses }]);
     const again = await peer('a', { book, privateKey });
-    await until(() => again.peers().length === 1, 'to connect from memory');
+    await until('to connect from memory', () => again.peers().length === 1);
   });
 
   it('remembers a peer that it was told of before its start, as by a join', async () => {
@@ -141,7 +141,7 @@ describe('Libp2pTransport', () => {
     await Promise.all(closing.map((server) => once(server.listen(0, '127.0.0.1'), 'listening')));
     const stale = closing.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
     one.addAddresses({ id: two.self.id, addresses: [...stale, ...two.self.addresses] });
-    await until(() => one.peers().length === 1, 'the one that answers', 30_000);
+    await until('the one that answers', () => one.peers().length === 1);
     for (const server of closing) server.close();
   }).timeout(40_000);
 
@@ -152,7 +152,7 @@ describe('Libp2pTransport', () => {
     const [one, two] = [await peer('a', { book: { load: () => Promise.resolve([]), save } }), await peer('b')];
     const named = two.self.addresses[0]!.replace('127.0.0.1', 'localhost');
     one.addAddresses({ id: two.self.id, addresses: [named] });
-    await until(() => one.pathOf(two.self.id)?.remoteHost === '127.0.0.1', 'connected');
+    await until('connected', () => one.pathOf(two.self.id)?.remoteHost === '127.0.0.1');
     // Not dialled: the peer is connected.
     for (let i = 2; i < 30; i++)
       one.addAddresses({ id: two.self.id, addresses: [named.replace('localhost', `127.0.0.${i}`)] });
@@ -163,9 +163,9 @@ describe('Libp2pTransport', () => {
   it('begins anew where it is now', async () => {
     const [one, two] = [await peer('a'), await peer('b')];
     one.addAddresses(two.self);
-    await until(() => one.peers().length === 1 && two.peers().length === 1, 'a connection');
+    await until('a connection', () => one.peers().length === 1 && two.peers().length === 1);
     two.announce([...two.self.addresses, '192.0.2.1:7443']);
-    await until(() => one.peers()[0]?.addresses.includes('192.0.2.1:7443') === true, 'to hear of it');
+    await until('to hear of it', () => one.peers()[0]?.addresses.includes('192.0.2.1:7443') === true);
   });
 
   it('fails to start on a port that is taken, and leaves nothing behind', async () => {

@@ -29,15 +29,15 @@ describe('the mesh as other parts of the agent use it', function () {
     const [a, b] = [await start('a'), await start('b')];
     const [lower, higher] = a.mesh.selfId < b.mesh.selfId ? [a, b] : [b, a];
     lower.transport.addAddresses(higher.transport.self);
-    await until(() => [a.peer('b'), b.peer('a')].every((peer) => peer?.connection?.rttMs !== undefined), 'connected');
+    await until('connected', () => [a.peer('b'), b.peer('a')].every((peer) => peer?.connection?.rttMs !== undefined));
     return { a, b };
   }
 
   it('shows attributes, observed addresses and the connection of a peer until it is removed', async () => {
     const { a, b } = await pair();
     b.mesh.setAttribute('tunnel', 'key');
-    await until(() => a.peer('b')?.attributes['tunnel'] === 'key', 'the attribute');
-    await until(() => a.peer('b')?.observedHosts.join() === '127.0.0.1', 'the observed address');
+    await until('the attribute', () => a.peer('b')?.attributes['tunnel'] === 'key');
+    await until('the observed address', () => a.peer('b')?.observedHosts.join() === '127.0.0.1');
     assert.equal(a.peer('b')?.connection?.remoteHost, '127.0.0.1');
     a.removed.add(b.mesh.selfId);
     assert.equal(a.peer('b'), undefined);
@@ -50,7 +50,7 @@ describe('the mesh as other parts of the agent use it', function () {
     a.mesh.onChange(() => seen.add(String(a.peer('a')?.attributes['observed'])));
     report(`fe80::1%${'x'.repeat(3_900)}`);
     report('192.0.2.7');
-    await until(() => seen.has('192.0.2.7'), 'the last report');
+    await until('the last report', () => seen.has('192.0.2.7'));
     assert.ok(![...seen].some((hosts) => hosts.includes('%')));
   });
 

@@ -45,7 +45,7 @@ describe('peers that cannot dial each other', function () {
   }
 
   const relayOf = (from: Libp2pTransport, to: Libp2pTransport) => from.pathOf(to.self.id)?.relay;
-  const wait = (condition: () => boolean, what: string) => until(condition, what, 30_000);
+  const wait = (condition: () => boolean, what: string) => until(what, condition);
 
   /** Retried, because a connection that both ends dialled at once is replaced. */
   async function echo(from: Libp2pTransport, to: Libp2pTransport, sent: Buffer): Promise<void> {

@@ -14,11 +14,11 @@ import { formatToken } from '../../../src/security/ca/token.js';
 import { WorkerCredentials } from '../../../src/workers/machine/credentials.js';
 import { issuerHashOf, newWorkerKey, publicKeyOf, type WorkerIdentity } from '../../../src/workers/machine/identity.js';
 import { PeerConnection } from '../../../src/workers/machine/peer-connection.js';
-import { eventually } from '../../support/eventually.js';
+import { waiter } from '../../support/eventually.js';
 
 const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: noMetrics };
 const USER = workerUser({ name: 'kubernetes', id: 'w1' });
-const until = (what: string, holds: () => boolean) => eventually(what, 30_000, () => Promise.resolve(holds()));
+const until = waiter(30_000);
 
 describe("a worker's TLS", function () {
   this.timeout(60_000);

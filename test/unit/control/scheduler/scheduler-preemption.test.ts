@@ -9,6 +9,7 @@ import type { Event, Node, Pod, PodSpec } from '../../../../src/api/types/core-v
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 import { node, pod } from './objects.js';
+import { waiter } from '../../../support/eventually.js';
 
 describe('the scheduler, for a pod of higher priority', () => {
   const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(1) };
@@ -27,11 +28,7 @@ describe('the scheduler, for a pod of higher priority', () => {
     await scheduler.start();
     return scheduler;
   }
-  async function until(what: string, condition: () => boolean): Promise<void> {
-    for (const end = Date.now() + 10_000; !condition(); await systemClock.sleep(2)) {
-      if (Date.now() > end) assert.fail(`never happened: ${what}`);
-    }
-  }
+  const until = waiter(10_000, { pollMs: 2, failOnError: true });
   const podNamed = (name: string) => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
   const nodeOf = (name: string) => podNamed(name)?.spec?.nodeName;
   const nominated = (name: string) => podNamed(name)?.status?.nominatedNodeName;

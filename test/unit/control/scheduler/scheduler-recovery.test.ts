@@ -9,6 +9,7 @@ import type { Event, Namespace, Node, Pod } from '../../../../src/api/types/core
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 import { node, pod } from './objects.js';
+import { waiter } from '../../../support/eventually.js';
 
 describe('the scheduler, when things go wrong', () => {
   const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(1) };
@@ -31,11 +32,7 @@ describe('the scheduler, when things go wrong', () => {
     await scheduler.start();
     return scheduler;
   }
-  async function until(what: string, condition: () => boolean): Promise<void> {
-    for (const end = Date.now() + 4_000; !condition(); await systemClock.sleep(2)) {
-      if (Date.now() > end) assert.fail(`never happened: ${what}`);
-    }
-  }
+  const until = waiter(4_000, { pollMs: 2, failOnError: true });
   const podNamed = (name: string) => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
   const nodeOf = (name: string) => podNamed(name)?.spec?.nodeName;
   const placed = () => client.all<Pod>(PODS).filter(({ spec }) => spec?.nodeName);

@@ -16,6 +16,7 @@ import type { Event, Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 import { node, pod } from './objects.js';
+import { waiter } from '../../../support/eventually.js';
 
 describe('the scheduler', () => {
   const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(1) };
@@ -34,11 +35,7 @@ describe('the scheduler', () => {
   });
   afterEach(() => scheduler.stop());
 
-  async function until(what: string, condition: () => boolean): Promise<void> {
-    for (const end = Date.now() + 4_000; !condition(); await systemClock.sleep(2)) {
-      if (Date.now() > end) assert.fail(`never happened: ${what}`);
-    }
-  }
+  const until = waiter(4_000, { pollMs: 2, failOnError: true });
   const podNamed = (name: string) => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
   const nodeOf = (name: string) => podNamed(name)?.spec?.nodeName;
   const events = (reason: string) => client.all<Event>(EVENTS).filter((event) => event.reason === reason);

@@ -20,6 +20,7 @@ import { createScheduler } from '../../../../src/control/scheduler/scheduler.js'
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 import { claim, onNode, podWith, refersTo, storageClass, volume } from '../../api/storage/objects.js';
 import { node } from './objects.js';
+import { waiter } from '../../../support/eventually.js';
 
 const SELECTED = 'volume.kubernetes.io/selected-node';
 const DONE = { 'pv.kubernetes.io/bind-completed': 'yes' };
@@ -45,11 +46,7 @@ describe('the scheduler and volumes', () => {
   });
   afterEach(() => scheduler.stop());
 
-  async function until(what: string, condition: () => boolean): Promise<void> {
-    for (const end = Date.now() + 4_000; !condition(); await systemClock.sleep(2)) {
-      if (Date.now() > end) assert.fail(`never happened: ${what}`);
-    }
-  }
+  const until = waiter(4_000, { pollMs: 2, failOnError: true });
   const podNamed = (name: string) => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
   const nodeOf = (name: string) => podNamed(name)?.spec?.nodeName;
   const refusal = (name: string) =>

@@ -20,6 +20,7 @@ import { LogFeed } from '../../../../src/node/logs/log-feed.js';
 import { FollowedLogs, mergedLogs } from '../../../../src/node/logs/merged-logs.js';
 import { PodLogs, removeKeptLogs, type PodLogsOptions } from '../../../../src/node/logs/pod-logs.js';
 import type { Container, Runtime, RuntimeEvent } from '../../../../src/node/runtime/runtime.js';
+import { eventually } from '../../../support/eventually.js';
 
 const BEGIN = Date.parse('2026-01-01T00:00:00Z');
 
@@ -102,11 +103,11 @@ describe('logs for collectors', () => {
     );
     return texts.join('');
   };
-  const until = async (text: string, read: () => Promise<string>) => {
-    const deadline = systemClock.monotonicMs() + 5_000;
-    while ((await read()) !== text && systemClock.monotonicMs() < deadline) await systemClock.sleep(20);
-    assert.equal(await read(), text);
-  };
+  const until = (text: string, read: () => Promise<string>) =>
+    eventually(`the log is ${JSON.stringify(text)}`, 5_000, async () => (await read()) === text, {
+      pollMs: 20,
+      failOnError: true,
+    });
 
   it('keeps them in CRI format, with a link by the name that collectors read', async () => {
     await start();
