@@ -56,7 +56,6 @@ import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from './run-options.js';
 import { createRegistry } from '../registry/feature.js';
-import { nodeRequest } from './volumes.js';
 import { kubernetesIp } from './service-addresses.js';
 import { plainStartError, surviveUncaughtErrors } from './start-errors.js';
 import { createWorkers, workerAddresses } from '../workers/feature.js';
@@ -274,7 +273,7 @@ async function assemble(
     isCurrent,
     registeredPeers: () => registeredNames(replica.registry, mesh.transport),
     registry: images,
-    handlers: [images.blobHandler, backups.handler],
+    handlers: [images.blobHandler, backups.handlers],
     access: api,
   };
   const node = new NodeNameClaim(
@@ -295,7 +294,7 @@ async function assemble(
     clusterId: identity.clusterId,
     mesh: mesh.peerMesh,
     tls: () => certificates.tls,
-    request: nodeRequest(sites),
+    calls: sites.servers.calls,
     registry: images.own,
     hosts: addresses,
     ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,

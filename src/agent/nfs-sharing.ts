@@ -4,13 +4,12 @@ import { errorText } from '../base/log.js';
 import { isSharedOverNfs } from '../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
-import { NFS_PATH } from '../node/volumes/nfs/protocol.js';
 import type { NfsSharing, NfsSharingDeps } from '../node/volumes/nfs/sharing.js';
 import { exportedVolumes } from '../node/volumes/replicated/volume-users.js';
+import { lazyHandlers, type NodeHandlers } from '../client/node-calls/calls.js';
 
 export interface LazyNfsSharing extends Service {
-  readonly handler: ExtraHandler;
+  readonly handlers: NodeHandlers;
   readonly mount: NfsSharing['mounts']['mount'];
   /** Stops serving a volume that is to be deleted. */
   readonly unexport: (volume: string) => Promise<void>;
@@ -49,13 +48,7 @@ export function lazyNfsSharing(
       isStopped = true;
       return Promise.resolve(sharing?.stop());
     },
-    handler(request, response) {
-      if (!request.url?.startsWith(NFS_PATH)) return false;
-      load()
-        .then(({ exports }) => exports.answer(request, response))
-        .catch(() => response.destroy());
-      return true;
-    },
+    handlers: lazyHandlers('nfs', async () => (await load()).exports.handlers),
     mount: async (...args) => (await load()).mounts.mount(...args),
     unexport: async (volume) => (await loading)?.exports.remove(volume),
   };

@@ -9,6 +9,7 @@ import type { MachineAddress } from '../host/machine-address.js';
 import type { Sites } from './sites.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
 import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
+import type { NodeHandlers } from '../client/node-calls/calls.js';
 
 export interface NodeSettings {
   readonly config: AgentConfig;
@@ -31,7 +32,7 @@ export interface NodeSettings {
   readonly isCurrent: () => boolean;
   readonly registry: { readonly images: ClusterImages };
   /** More paths for the kubelet's server. */
-  readonly handlers: readonly ExtraHandler[];
+  readonly handlers: readonly (ExtraHandler | NodeHandlers)[];
   readonly isWorker?: true;
   /** Who a caller of the kubelet is, and what it may. */
   readonly access: KubeletAccess;

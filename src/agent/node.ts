@@ -22,13 +22,12 @@ import { createPodLogs } from './pod-logs.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
 import { createNodeVolumes } from './volumes.js';
 import { EventEmitter } from 'node:events';
+import { lazyHandlers } from '../client/node-calls/calls.js';
 import type { NodeSettings } from './node-settings.js';
 import { createNodeNetworking } from './node-networking.js';
 import { createRuntime } from './runtime.js';
 import { createKubeletServer } from './kubelet-server.js';
-import { LINKED_IMAGES_PATH } from '../api/federation/node-paths.js';
 import { createFence } from './fence.js';
-import { lazyHandler } from './lazy-handler.js';
 import { createPodManagement } from './pod-management.js';
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
@@ -53,7 +52,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   // Inside: the permit is checked after all waiting for policies.
   const fence = createFence({ ...deps, runtime: engine, hasPods }, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(fence.runtime, policies) : fence.runtime;
-  const volumes = createNodeVolumes({ ...deps, nodes, servers, registeredPeers }, { ...config, nodeName });
+  const volumes = createNodeVolumes({ ...deps, nodes, calls: servers.calls, registeredPeers }, { ...config, nodeName });
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
     { nodes, runtime, volumes: { claims: fence.excusing(volumes.claims) }, networking, facts, onStatusChange },
@@ -66,13 +65,11 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     nodeName,
     (namespace, name) => kubelet.find(namespace, name)?.pod,
   );
-  const prefetch = lazyHandler(LINKED_IMAGES_PATH, async () => {
-    const { servePulls } = await import('../federation/images/node-pulls.js');
-    return (request, response) => servePulls(images, request, response);
-  });
+  const prefetch = lazyHandlers('linkedImages', async () =>
+    (await import('../federation/images/node-pulls.js')).pullHandlers(images),
+  );
   const handlers = [
-    volumes.handler,
-    volumes.linkedCopies,
+    volumes.handlers,
     ...settings.handlers,
     ...(policies ? [policies.handler] : []),
     podLogs.handler,

@@ -1,18 +1,13 @@
 /** The volumes of this machine put together: where their data is, what makes them, and how the kubelet gets them. */
-import type { IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { launchedCommand } from '../host/launcher.js';
 import { readMachineInstance } from '../host/machine-instance.js';
 import type { Service } from '../base/lifecycle.js';
-import { LINKED_VOLUMES_PATH } from '../api/federation/node-paths.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../api/storage/snapshots.js';
-import { TRASH_PATH } from '../api/storage/trash.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
-import { archivesHandler, trialCleaner } from '../node/volumes/archives/volume-archives.js';
+import { archiveHandlers, trialCleaner } from '../node/volumes/archives/volume-archives.js';
 import { ClaimVolumes, type ClaimMounter } from '../node/volumes/claims/claim-volumes.js';
 import { ExclusiveVolumes } from '../node/volumes/claims/exclusive-volumes.js';
 import { CsiPaths } from '../node/volumes/csi/csi-paths.js';
@@ -21,12 +16,11 @@ import { DriverRegistry } from '../node/volumes/csi/driver-registry.js';
 import { publishDrivers, updatePeriodMsOf } from '../node/volumes/csi/node-object.js';
 import { hostPath } from '../node/volumes/host-path.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
-import type { NfsClient } from '../node/volumes/nfs/connections.js';
 import { objectSource } from '../node/volumes/object-source.js';
 import { MachinePool } from '../node/volumes/pool/machine-pool.js';
 import { PoolRecovery } from '../node/volumes/pool/recovery.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
-import { transferHandler, type NodeRequest } from '../node/volumes/replicated/transfer.js';
+import { transferHandlers } from '../node/volumes/replicated/transfer.js';
 import { recordUse, volumesInUse } from '../node/volumes/replicated/volume-users.js';
 import { mountWriters } from '../node/volumes/replicated/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
@@ -36,11 +30,8 @@ import { PoolTrashDisk } from '../node/volumes/trash/pool-trash-disk.js';
 import { DAY_MS } from '../node/volumes/trash/trash.js';
 import { VolumeUsage } from '../node/volumes/usage.js';
 import type { VolumeUseOf } from '../node/kubelet/server/summary.js';
-import { lazyHandler } from './lazy-handler.js';
-import type { NodeServers } from '../cluster/network/node-servers.js';
+import { lazyHandlers, type NodeCalls, type NodeHandlers } from '../client/node-calls/calls.js';
 import type { NodeDeps } from './kubelet.js';
-import { workerOf } from '../api/workers/nodes.js';
-import { certificateUser } from '../security/authz/kubelet-access.js';
 import { lazyNfsSharing } from './nfs-sharing.js';
 
 export interface NodeVolumes {
@@ -48,16 +39,13 @@ export interface NodeVolumes {
   readonly use: VolumeUseOf;
   /** In the order to start them. */
   readonly services: readonly Service[];
-  /** Volumes on their way between machines, and as archives. */
-  readonly handler: ExtraHandler;
-  /** Copies from and for linked clusters. */
-  readonly linkedCopies: ExtraHandler;
+  readonly handlers: NodeHandlers;
 }
 
 export interface NodeVolumesDeps extends NodeDeps {
   /** All nodes; started by the caller. */
   readonly nodes: Informer<Node>;
-  readonly servers: Pick<NodeServers, 'kubelet'>;
+  readonly calls: NodeCalls;
   readonly registeredPeers: () => readonly string[] | undefined;
 }
 
@@ -69,8 +57,6 @@ export interface NodeVolumesSettings {
   readonly volumeTrashDays: number;
   readonly kubeletDir: string;
 }
-
-const REQUEST_TIMEOUT_MS = 120_000;
 
 export function createNodeVolumes(
   deps: NodeVolumesDeps,
@@ -95,9 +81,6 @@ export function createNodeVolumes(
     volumeTrashDays * DAY_MS,
   );
   const { trash } = keeper;
-  const trashHandler = lazyHandler(TRASH_PATH, async () =>
-    (await import('../node/volumes/trash/server.js')).trashServer({ ...deps, node: nodeName, keeper }),
-  );
   const known = { ...deps, command, pool, trash, claims, volumes, contents, events };
   const paths = new CsiPaths(kubeletDir);
   const sharedWriters = async (name: string) => {
@@ -106,15 +89,11 @@ export function createNodeVolumes(
     return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
   };
   const replicated = new ReplicatedVolumes(
-    { ...known, request: nodeRequest(deps), sharedWriters, instance: readMachineInstance() },
+    { ...known, sharedWriters, instance: readMachineInstance() },
     nodeName,
     dataDir,
   );
-  const nfs = lazyNfsSharing(
-    { ...known, request: nodeRequest(deps), replicated, leasesSynced: replicated.leasesSynced, clientOf },
-    nodeName,
-    dataDir,
-  );
+  const nfs = lazyNfsSharing({ ...known, replicated, leasesSynced: replicated.leasesSynced }, nodeName, dataDir);
   const drivers = new DriverRegistry(
     {
       ...deps,
@@ -152,15 +131,7 @@ export function createNodeVolumes(
     },
     nodeName,
   );
-  const transfers = transferHandler(replicated, deps.log, {
-    clock: deps.clock,
-    nameOf: (request) => {
-      const user = certificateUser(request);
-      // A caller with a token gets no more trust than a worker.
-      return user ? workerOf(user)?.name : 'a client without a certificate';
-    },
-  });
-  const archives = archivesHandler({
+  const archives = archiveHandlers({
     ...known,
     node: nodeName,
     frozen: (volume, path, use) => replicated.frozen(volume, path, use),
@@ -186,10 +157,6 @@ export function createNodeVolumes(
     return replicated.leases.holding().has(volume) ? 'used' : 'absent';
   };
   return {
-    linkedCopies: lazyHandler(LINKED_VOLUMES_PATH, async () => {
-      const { copyServer } = await import('../federation/volumes/node-transport.js');
-      return copyServer({ ...known, stateOf });
-    }),
     claims: new ClaimVolumes({
       ...known,
       csi,
@@ -217,25 +184,16 @@ export function createNodeVolumes(
       volumes,
     ],
     use: (namespace, claim) => usage.of(namespace, claim),
-    handler: (request, response) =>
-      transfers(request, response) ||
-      archives(request, response) ||
-      nfs.handler(request, response) ||
-      trashHandler(request, response),
-  };
-}
-
-function clientOf(request: IncomingMessage): NfsClient {
-  const user = certificateUser(request);
-  return { user: user?.name ?? '', worker: user && workerOf(user) };
-}
-
-/** Requests to the kubelet of a node. */
-export function nodeRequest({ servers }: Pick<NodeVolumesDeps, 'servers'>): NodeRequest {
-  return (node, method, path, signal) => {
-    const server = servers.kubelet(node);
-    if (!server) throw new Error(`no address is known for node ${node}`);
-    const options = { ...server, method, path, timeout: REQUEST_TIMEOUT_MS };
-    return httpsRequest(signal ? { ...options, signal } : options);
+    handlers: {
+      ...transferHandlers(replicated, deps.clock),
+      ...archives,
+      ...nfs.handlers,
+      ...lazyHandlers('trash', async () =>
+        (await import('../node/volumes/trash/server.js')).trashHandlers({ ...deps, node: nodeName, keeper }),
+      ),
+      ...lazyHandlers('linkedVolumes', async () =>
+        (await import('../federation/volumes/node-transport.js')).copyHandlers({ ...known, stateOf }),
+      ),
+    },
   };
 }

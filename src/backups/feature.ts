@@ -1,27 +1,24 @@
 /** Scheduled backups on this peer. Their code is loaded when the cluster first has a schedule. */
-import { DELEGATION_PATH } from '../api/backups/resources.js';
 import type { BackupDeps } from '../admin/backup-endpoint.js';
 import type { PeerBackups, PeerBackupsDeps } from './peer/peer-backups.js';
 import type { Service } from '../base/lifecycle.js';
 import { majorityState } from '../cluster/majority-state.js';
-import type { NodeServers } from '../cluster/network/node-servers.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import type { ObjectReads } from '../control/apiserver/reads/object-reads.js';
 import { backupStarter } from './controllers/starter.js';
 import type { ControllerEnvironment } from '../control/controllers/deps.js';
 import { launchedCommand } from '../host/launcher.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Keyring } from '../security/identity/keyring.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { KeyRotation } from '../rotation/feature.js';
+import { lazyHandlers, type NodeHandlers } from '../client/node-calls/calls.js';
 
-export interface BackupsDeps extends Pick<PeerBackupsDeps, 'client' | 'clock' | 'registry'> {
+export interface BackupsDeps extends Pick<PeerBackupsDeps, 'client' | 'clock' | 'registry' | 'servers'> {
   readonly replica: Pick<Replica, 'registry' | 'view' | 'snapshot'>;
   readonly reads: Pick<ObjectReads, 'fresh'>;
   readonly keyring: Pick<Keyring, 'identity'>;
   readonly rotation: Pick<KeyRotation, 'refuseWhileRunning'>;
-  readonly servers: Pick<NodeServers, 'kubelet'>;
 }
 
 export interface Backups {
@@ -30,7 +27,7 @@ export interface Backups {
   /** For a term of the `controllers` role. */
   readonly controllers: (environment: ControllerEnvironment) => Service;
   /** For the kubelet's server. */
-  readonly handler: ExtraHandler;
+  readonly handlers: NodeHandlers;
 }
 
 export function createBackups(
@@ -38,7 +35,7 @@ export function createBackups(
   { nodeName, clusterId, clusterCidr, serviceCidr }: NodeIdentity,
   dataDir: string,
 ): Backups {
-  const { replica, servers, reads, keyring, rotation, clock } = deps;
+  const { replica, reads, keyring, rotation, clock } = deps;
   const store: BackupDeps = {
     fresh: () => reads.fresh(undefined),
     snapshot: () => replica.snapshot(),
@@ -54,7 +51,6 @@ export function createBackups(
     ...deps,
     store,
     command: launchedCommand,
-    kubeletOf: (node) => servers.kubelet(node),
     hasMajority: () => majorityState(replica.registry, replica.view?.voters ?? []).held,
   };
   let loaded: Promise<PeerBackups> | undefined;
@@ -63,13 +59,6 @@ export function createBackups(
   return {
     store,
     controllers: (environment) => backupStarter(environment, load),
-    handler(request, response) {
-      if (request.url !== DELEGATION_PATH) return false;
-      load().then(
-        (backups) => backups.serve(request, response),
-        () => response.destroy(),
-      );
-      return true;
-    },
+    handlers: lazyHandlers('backups', async () => (await load()).handlers()),
   };
 }

@@ -1,6 +1,6 @@
 /** The volumes and images of protected namespaces, put together. */
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
-import type { NodeRequest } from '../node/volumes/replicated/transfer.js';
+import type { NodeCalls } from '../client/node-calls/calls.js';
 import { pullOn } from './images/node-pulls.js';
 import { Prefetcher } from './images/prefetcher.js';
 import { imageServer, type OwnRegistry } from './images/registry-copies.js';
@@ -11,24 +11,23 @@ import { ProtectedVolumes } from './volumes/protected-volumes.js';
 import { volumeServer } from './volumes/volume-server.js';
 
 export interface DataAccess {
-  /** To the kubelet port of a node. */
-  readonly request: NodeRequest;
+  readonly calls: NodeCalls;
   /** Loads the cluster's own registry. */
   readonly registry: () => Promise<OwnRegistry>;
 }
 
 /** Answers standbys. For every peer. */
-export const dataServers = (environment: FederationEnvironment, { request, registry }: DataAccess): Service =>
+export const dataServers = (environment: FederationEnvironment, { calls, registry }: DataAccess): Service =>
   new ServiceGroup(
     'protected-data',
-    [volumeServer(environment, copyNodes(request)), imageServer(environment, registry)],
+    [volumeServer(environment, copyNodes(calls)), imageServer(environment, registry)],
     environment.log,
   );
 
 /** For one term of the `controllers` role. */
-export function protectedData(environment: FederationEnvironment, { request, registry }: DataAccess): ProtectedData {
-  const volumes = new ProtectedVolumes({ ...environment, nodes: copyNodes(request) });
-  const images = new Prefetcher({ ...environment, pullOn: pullOn(request), registry });
+export function protectedData(environment: FederationEnvironment, { calls, registry }: DataAccess): ProtectedData {
+  const volumes = new ProtectedVolumes({ ...environment, nodes: copyNodes(calls) });
+  const images = new Prefetcher({ ...environment, pullOn: pullOn(calls), registry });
   return {
     offer: (scope, claims, final) => volumes.offer(scope, claims, final),
     follow: (scope, claims) => volumes.follow(scope, claims),

@@ -196,3 +196,10 @@ export function streamOf(stream: SimStream): Readable {
 }
 
 export const readStream = (readable: Readable): SimStream => readable.read() as SimStream;
+
+/** The size that a real stream of these writes would have. The stream stays unread. */
+export function sizeOfStream(readable: Readable): number {
+  const stream = readStream(readable);
+  readable.unshift(stream);
+  return 1_000 * Math.abs(stream.content.depth - (stream.base?.depth ?? 0));
+}

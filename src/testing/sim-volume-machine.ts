@@ -12,11 +12,13 @@ import type { Random } from '../base/random.js';
 import type { Client } from '../client/client.js';
 import { Informer } from '../client/informer.js';
 import { createReplication, type Replication } from '../node/volumes/replicated/replication.js';
-import type { CopyTransport } from '../node/volumes/replicated/transfer.js';
+import { CopyTransport, transferHandlers } from '../node/volumes/replicated/transfer.js';
+import type { NodeHandlers } from '../client/node-calls/calls.js';
 import type { MemoryClient } from './memory-client.js';
 import type { PeerClock, SimClock } from './sim-clock.js';
+import { SimNodeCalls } from './sim-node-calls.js';
 import { memoryReceipts } from './sim-receipts.js';
-import { readStream, SimSnapshotDisk, streamOf, written, type Content, type DiskImage } from './sim-snapshot-disk.js';
+import { SimSnapshotDisk, sizeOfStream, written, type Content, type DiskImage } from './sim-snapshot-disk.js';
 
 export const SIM_VOLUME = 'data';
 
@@ -43,6 +45,7 @@ export interface VolumeWorld {
 interface Agent extends Replication {
   readonly clock: PeerClock;
   readonly disk: SimSnapshotDisk;
+  readonly handlers: NodeHandlers;
 }
 
 /** A guard looks once a second. */
@@ -131,7 +134,7 @@ export class VolumeMachine {
         nodes,
         volumes,
         disk,
-        transport: this.transport(clock),
+        transport: new CopyTransport(this.calls(clock)),
         guard: {
           hold: (_, ms) => Promise.resolve(this.hold(ms)),
           ensureDeadline: (_, ms) => Promise.resolve(this.hasDeadline || this.isFrozen ? undefined : this.hold(ms)),
@@ -147,7 +150,17 @@ export class VolumeMachine {
       },
       this.name,
     );
-    this.agent = { ...replication, clock, disk };
+    const handlers = transferHandlers(
+      {
+        list: () => disk.list(),
+        read: (volume, number) => disk.send(volume, number, undefined),
+        receive: (volume, number, content) =>
+          replication.replica.receive(volume, number, content, () => Promise.resolve(undefined)),
+        clone: () => Promise.reject(new Error('a simulated disk has no clones')),
+      },
+      clock,
+    );
+    this.agent = { ...replication, clock, disk, handlers };
     for (const service of [...replication.services, nodes, volumes]) void service.start();
   }
 
@@ -194,32 +207,19 @@ export class VolumeMachine {
     return 1 + random.int(random.int(10) === 0 ? 900 : 30);
   }
 
-  private transport(clock: Clock): CopyTransport {
-    const call = async <T>(to: string, signal: AbortSignal | undefined, work: (agent: Agent) => Promise<T>) => {
-      await clock.sleep(this.delayMs(), signal);
-      const other = this.world.route(this, to);
-      const agent = other?.agent;
-      if (!agent) throw new Error(`cannot connect to ${to}`);
-      const answer = work(agent);
-      let isAnswered = false;
-      const note = () => (isAnswered = true);
-      answer.then(note, note);
-      do {
-        await clock.sleep(100, signal);
-        if (other.agent !== agent || other.isCutOff || this.isCutOff) throw new Error(`lost the connection to ${to}`);
-      } while (!isAnswered);
-      return answer;
-    };
-    return {
-      list: (to, _volume, signal) => call(to, signal, ({ disk }) => disk.list()),
-      fetch: (to, volume, number) => call(to, undefined, ({ disk }) => disk.send(volume, number, undefined)),
-      async send(to, volume, number, content, signal) {
-        const stream = readStream(content);
-        const limits = () => Promise.resolve(undefined);
-        await call(to, signal, ({ replica }) => replica.receive(volume, number, streamOf(stream), limits));
-        return 1_000 * Math.abs(stream.content.depth - (stream.base?.depth ?? 0));
+  private calls(clock: Clock): SimNodeCalls {
+    return new SimNodeCalls({
+      clock,
+      caller: { user: `system:node:${this.name}` },
+      delayMs: () => this.delayMs(),
+      sizeOf: sizeOfStream,
+      connect: (to) => {
+        const other = this.world.route(this, to);
+        const agent = other?.agent;
+        const isOpen = () => other?.agent === agent && !other?.isCutOff && !this.isCutOff;
+        return agent && { handlers: agent.handlers, isOpen };
       },
-    };
+    });
   }
 
   /** Requests need a majority, and their answers may be lost. Lists and watches come from the machine's own store, which may be behind. */

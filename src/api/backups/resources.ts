@@ -13,9 +13,6 @@ export const BACKUPRESTORES = ref('backuprestores', 'BackupRestore');
 /** Where the Secrets of targets are. */
 export const BACKUP_NAMESPACE = 'kube-system';
 
-/** On a peer's kubelet port: see admin/backups/delegation.ts. */
-export const DELEGATION_PATH = '/skein/v1/volume-backups';
-
 export const BACKUP_ANNOTATION = {
   /** On a schedule: a new value starts a backup, or a trial restore. */
   run: `${BACKUP_GROUP}/run`,

@@ -1,46 +1,17 @@
 /** A volume's files from and to the node that has it. The node sees only its own volume, and nothing of the target. */
-import { once } from 'node:events';
-import type { ClientRequest, IncomingMessage } from 'node:http';
-import { request as httpsRequest, type RequestOptions } from 'node:https';
-import { pipeline } from 'node:stream/promises';
+import { Readable } from 'node:stream';
 import { BackupError } from '../../api/backups/resources.js';
+import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { Bytes } from '../../host/piped-command.js';
-import {
-  ARCHIVES_PATH,
-  HEADER,
-  MAX_BYTES,
-  NO_ROOM,
-  notesIn,
-  TRIAL,
-  UNUSABLE,
-} from '../../node/volumes/archives/protocol.js';
+import { MAX_BYTES, notesIn, TRIAL } from '../../node/volumes/archives/protocol.js';
 import { checkedArchive } from '../../node/volumes/archives/unpack-plan.js';
 
-/** How to reach a node's kubelet port; undefined when no address is known. */
-export type KubeletOf = (node: string) => RequestOptions | undefined;
+const MAX_NOTES_LENGTH = 500;
 
-/** Longer than restic retries a target that does not answer, during which nothing flows. */
-const SILENCE_MS = 20 * 60_000;
-const MAX_ANSWER_LENGTH = 500;
-
-export function requestTo(kubeletOf: KubeletOf, node: string, options: RequestOptions): ClientRequest {
-  const server = kubeletOf(node);
-  if (!server) throw new BackupError(`no address is known for node ${node}`);
-  const request = httpsRequest({ ...server, agent: false, timeout: SILENCE_MS, ...options });
-  request.on('timeout', () => request.destroy(new BackupError(`node ${node} does not answer`)));
-  // After the response has begun, its reader sees the failure.
-  return request.on('error', () => undefined);
-}
-
-export const responseTo = async (request: ClientRequest): Promise<IncomingMessage> =>
-  ((await once(request, 'response')) as [IncomingMessage])[0];
-
-async function refusalOf(node: string, response: IncomingMessage): Promise<BackupError> {
-  let text = '';
-  for await (const chunk of response) if ((text += String(chunk)).length > MAX_ANSWER_LENGTH) break;
-  const message = `node ${node} answers ${response.statusCode}: ${text.trim().slice(0, MAX_ANSWER_LENGTH)}`;
-  if (response.statusCode === UNUSABLE) return new BackupError(message, 'ERR_UNUSABLE_ARCHIVE');
-  return new BackupError(message, response.statusCode === NO_ROOM ? 'ERR_NO_ROOM' : 'ERR_BACKUP');
+function asBackupError(error: unknown): never {
+  if (!(error instanceof NodeCallError)) throw error;
+  if (error.code === 'ERR_UNUSABLE_ARCHIVE') throw new BackupError(error.message, error.code);
+  throw new BackupError(error.message, error.code === 'ERR_POOL_FULL' ? 'ERR_NO_ROOM' : 'ERR_BACKUP');
 }
 
 export interface VolumePlace {
@@ -56,19 +27,17 @@ export interface ArchiveSource extends VolumePlace {
 
 /** The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`, or if a restore would refuse it. */
 export async function withArchive<T>(
-  kubeletOf: KubeletOf,
+  calls: NodeCalls,
   { node, volume, maxBytes = Infinity, orOutdated = false }: ArchiveSource,
   signal: AbortSignal,
   use: (content: Bytes) => Promise<T>,
 ): Promise<T> {
-  const headers = { [HEADER.outdated]: String(orOutdated) };
-  const request = requestTo(kubeletOf, node, { path: ARCHIVES_PATH + volume, headers, signal });
+  const parameters = { volume, orOutdated: String(orOutdated) };
+  const { content } = await calls.call(node, 'archives.save', parameters, { signal }).catch(asBackupError);
   try {
-    const response = await responseTo(request.end());
-    if (response.statusCode !== 200) throw await refusalOf(node, response);
-    return await use(checkedArchive(limited(response, maxBytes)));
+    return await use(checkedArchive(limited(content, maxBytes)));
   } finally {
-    request.destroy();
+    content.destroy();
   }
 }
 
@@ -89,30 +58,21 @@ export interface ArchiveDestination {
 
 /** Resolves when all files are on the node's disk, with how they differ from the archive if they do. */
 export async function sendArchive(
-  kubeletOf: KubeletOf,
+  calls: NodeCalls,
   { node, volume, archiveBytes }: ArchiveDestination,
   signal: AbortSignal,
   content: Bytes,
 ): Promise<string | undefined> {
-  const isTrial = typeof volume !== 'string';
-  const headers = {
-    [HEADER.archiveBytes]: archiveBytes,
-    ...(isTrial && {
-      [HEADER.volumeBytes]: Math.min(Math.ceil(volume.bytes), MAX_BYTES),
-      [HEADER.directory]: String(volume.isDirectory),
-    }),
-  };
-  const path = ARCHIVES_PATH + (isTrial ? TRIAL : volume);
-  const request = requestTo(kubeletOf, node, { method: 'PUT', path, headers, signal });
-  try {
-    const answered = responseTo(request);
-    const sent = pipeline(content, request);
-    const response = await Promise.race([answered, sent.then(() => answered)]);
-    if (response.statusCode !== 204) throw await refusalOf(node, response);
-    // A node of an earlier release may have stopped reading at the archive's end mark.
-    await sent.catch(() => undefined);
-    return notesIn(response.headers.warning)?.slice(0, MAX_ANSWER_LENGTH);
-  } finally {
-    request.destroy();
-  }
+  const place =
+    typeof volume === 'string'
+      ? { volume }
+      : {
+          volume: TRIAL,
+          volumeBytes: String(Math.min(Math.ceil(volume.bytes), MAX_BYTES)),
+          isDirectory: String(volume.isDirectory),
+        };
+  const parameters = { ...place, archiveBytes: String(archiveBytes) };
+  const options = { data: Readable.from(content, { objectMode: false }), signal };
+  const { warning } = await calls.call(node, 'archives.load', parameters, options).catch(asBackupError);
+  return notesIn(warning)?.slice(0, MAX_NOTES_LENGTH);
 }

@@ -4,7 +4,7 @@ import { BackupError } from '../../api/backups/resources.js';
 import type { Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { webSockets } from '../../base/web-sockets.js';
-import type { KubeletOf } from './node-archives.js';
+import type { NodeServers } from '../../cluster/network/node-servers.js';
 
 export interface PodCommand {
   readonly node: string;
@@ -21,19 +21,19 @@ const MAX_FRAME_BYTES = 4 * 2 ** 20;
 
 /** Throws unless it ends with 0. A command that takes too long is not waited for, but may go on. */
 export async function runInPod(
-  { clock, kubeletOf }: { readonly clock: Clock; readonly kubeletOf: KubeletOf },
+  { clock, servers }: { readonly clock: Clock; readonly servers: Pick<NodeServers, 'kubelet'> },
   { node, namespace, pod, container, command, timeoutMs }: PodCommand,
   signal: AbortSignal,
 ): Promise<void> {
   signal.throwIfAborted();
-  const server = kubeletOf(node);
+  const server = servers.kubelet(node);
   if (!server) throw new BackupError(`no address is known for node ${node}`);
   const query = new URLSearchParams([
     ['stderr', 'true'],
     ...command.map((word): [string, string] => ['command', word]),
   ]);
   const path = ['exec', namespace, pod, container].map(encodeURIComponent).join('/');
-  const host = server.host?.includes(':') ? `[${server.host}]` : server.host;
+  const host = server.host.includes(':') ? `[${server.host}]` : server.host;
   const socket = new (webSockets().WebSocket)(
     `wss://${host}:${server.port}/${path}?${query.toString()}`,
     'v4.channel.k8s.io',

@@ -1,5 +1,4 @@
 /** What this peer does for the backup controllers. Only peers run restic: a worker's volume passes through one, and the worker learns nothing of the target. */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join, resolve } from 'node:path';
 import { IMAGES_FILE, STORE_FILE, volumeFile, type BackupName } from '../../api/backups/catalog.js';
 import { BACKUP_NAMESPACE, type BackupTarget, type Part } from '../../api/backups/resources.js';
@@ -16,12 +15,14 @@ import type { PipedDeps } from '../../host/piped-command.js';
 import type { BlobStore } from '../../registry/blobs/blob-store.js';
 import type { SharedBlobs } from '../../registry/blobs/shared-blobs.js';
 import { packBlobs, unpackBlobs } from '../node/image-archive.js';
-import { sendArchive, withArchive, type ArchiveDestination, type KubeletOf } from '../node/node-archives.js';
+import { sendArchive, withArchive, type ArchiveDestination } from '../node/node-archives.js';
 import { runInPod } from '../node/pod-command.js';
 import { Repository } from '../node/repository.js';
 import { checkRestic, Restic } from '../node/restic.js';
 import type { BackupDeps } from '../../admin/backup-endpoint.js';
-import { delegate, serveDelegated, type Delegated } from './delegation.js';
+import type { NodeHandlers } from '../../client/node-calls/calls.js';
+import type { NodeServers } from '../../cluster/network/node-servers.js';
+import { delegate, delegationHandlers, type Delegated } from './delegation.js';
 import { captureStore, readObjects } from './store-capture.js';
 import { removeTree } from './scratch.js';
 import { tryRestore } from './trial-restore.js';
@@ -31,7 +32,7 @@ export interface PeerBackupsDeps {
   readonly clock: Clock;
   readonly command: Command;
   readonly store: BackupDeps;
-  readonly kubeletOf: KubeletOf;
+  readonly servers: Pick<NodeServers, 'kubelet' | 'calls'>;
   readonly hasMajority: () => boolean;
   readonly registry: () => Promise<{ readonly store: BlobStore; readonly blobs: SharedBlobs }>;
 }
@@ -110,10 +111,10 @@ export class PeerBackups implements BackupActions {
     };
   }
 
-  /** Saves a volume of this machine for the peer that runs the backup. Never rejects. */
-  serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  /** Saves a volume of this machine for the peer that runs the backup. */
+  handlers(): NodeHandlers {
     const save = (work: Delegated, signal: AbortSignal) => this.saveOwnVolume(work, signal);
-    return serveDelegated({ ...this.deps, cluster: this.clusterId, save }, request, response);
+    return delegationHandlers({ ...this.deps, cluster: this.clusterId, save });
   }
 
   private async saveOwnVolume({ target, name, job }: Delegated, signal: AbortSignal): Promise<Part> {
@@ -129,7 +130,7 @@ export class PeerBackups implements BackupActions {
     const { name, job } = work;
     const isPeer = (await this.deps.client.get(NODES, '', job.node)).metadata.labels?.[KUBELET_LABEL] === undefined;
     if (!isPeer) return this.stream(repository, name, job, signal, maxArchiveBytes(job.capacityBytes));
-    const part = job.node === this.nodeName ? undefined : await delegate(this.deps.kubeletOf, work, signal);
+    const part = job.node === this.nodeName ? undefined : await delegate(this.deps.servers.calls, work, signal);
     return part ?? this.stream(repository, name, job, signal);
   }
 
@@ -141,7 +142,7 @@ export class PeerBackups implements BackupActions {
     maxBytes?: number,
   ): Promise<Part> {
     const file = volumeFile(job.namespace, job.claim);
-    return withArchive(this.deps.kubeletOf, { ...job, maxBytes }, signal, (content) =>
+    return withArchive(this.deps.servers.calls, { ...job, maxBytes }, signal, (content) =>
       repository.savePart(name, file, content),
     );
   }
@@ -154,7 +155,7 @@ export class PeerBackups implements BackupActions {
   ): Promise<string | undefined> {
     let notes: string | undefined;
     await repository.readPart(part, async (content) => {
-      notes = await sendArchive(this.deps.kubeletOf, { ...place, archiveBytes: part.bytes }, signal, content);
+      notes = await sendArchive(this.deps.servers.calls, { ...place, archiveBytes: part.bytes }, signal, content);
     });
     return notes;
   }

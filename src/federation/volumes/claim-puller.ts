@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { uuid, type Random } from '../../base/random.js';
-import { NodeCallError } from '../node-calls.js';
+import { NodeCallError } from '../../client/node-calls/calls.js';
 import type { DataScope } from '../protection/data.js';
 import { differenceOf, SEND, TAKE, type Source } from './messages.js';
 import { UNUSABLE_STREAM, type ClaimName, type CopyNodes, type Difference } from './node-protocol.js';

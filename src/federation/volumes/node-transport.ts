@@ -1,36 +1,29 @@
-/** {@link CopyOperations} over a node's kubelet port: both ends. */
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Readable } from 'node:stream';
-import { LINKED_VOLUMES_PATH } from '../../api/federation/node-paths.js';
-import type { NodeRequest } from '../../node/volumes/replicated/transfer.js';
-import { callNode, openCall, serveCall } from '../node-calls.js';
+/** {@link CopyOperations} as the `linkedVolumes` methods: both ends. */
+import type { NodeCalls, NodeHandlers } from '../../client/node-calls/calls.js';
 import { CopyStore, type CopyStoreDeps } from './copy-store.js';
-import type { CopyNodes, CopyOperations } from './node-protocol.js';
+import type { CopyNodes } from './node-protocol.js';
 
-const OPERATIONS = ['list', 'take', 'send', 'receive', 'confirm', 'restore', 'retain'] as const;
-
-export function copyServer(deps: CopyStoreDeps): (request: IncomingMessage, response: ServerResponse) => Promise<void> {
+export function copyHandlers(deps: CopyStoreDeps): NodeHandlers {
   const store = new CopyStore(deps);
-  return (request, response) => {
-    const name = OPERATIONS.find((one) => request.url === LINKED_VOLUMES_PATH + one);
-    return serveCall(name && ((parameters, data) => store[name](parameters, data)), request, response);
+  return {
+    'linkedVolumes.list': (name) => store.list(name),
+    'linkedVolumes.take': (request) => store.take(request),
+    'linkedVolumes.send': async (request) => ({ content: await store.send(request) }),
+    'linkedVolumes.receive': (request, { data }) => store.receive(request, data),
+    'linkedVolumes.confirm': (request) => store.confirm(request),
+    'linkedVolumes.restore': (request) => store.restore(request),
+    'linkedVolumes.retain': (request) => store.retain(request),
   };
 }
 
 export const copyNodes =
-  (request: NodeRequest): CopyNodes =>
-  (node, signal) => {
-    const call =
-      <T>(name: keyof CopyOperations) =>
-      (parameters: unknown, data?: Readable) =>
-        callNode<T>(request, { node, path: LINKED_VOLUMES_PATH + name, parameters, data, signal });
-    return {
-      list: call('list'),
-      take: call('take'),
-      send: (parameters) => openCall(request, { node, path: `${LINKED_VOLUMES_PATH}send`, parameters, signal }),
-      receive: call('receive'),
-      confirm: call('confirm'),
-      restore: call('restore'),
-      retain: call('retain'),
-    };
-  };
+  (calls: NodeCalls): CopyNodes =>
+  (node, signal) => ({
+    list: (name) => calls.call(node, 'linkedVolumes.list', name, { signal }),
+    take: (request) => calls.call(node, 'linkedVolumes.take', request, { signal }),
+    send: async (request) => (await calls.call(node, 'linkedVolumes.send', request, { signal })).content,
+    receive: async (request, data) => void (await calls.call(node, 'linkedVolumes.receive', request, { data, signal })),
+    confirm: async (request) => void (await calls.call(node, 'linkedVolumes.confirm', request, { signal })),
+    restore: async (request) => void (await calls.call(node, 'linkedVolumes.restore', request, { signal })),
+    retain: async (request) => void (await calls.call(node, 'linkedVolumes.retain', request, { signal })),
+  });

@@ -1,20 +1,19 @@
 /** A machine with a real btrfs pool, whose copy store is called over HTTP as a peer calls it. */
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { copyNodes, copyServer } from '../../../src/federation/volumes/node-transport.js';
+import { copyHandlers, copyNodes } from '../../../src/federation/volumes/node-transport.js';
 import { systemCommand } from '../../../src/host/command.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
+import { clientAt, portOf, serveMethods } from '../../support/node-calls.js';
 
 export const MIB = 2 ** 20;
 
@@ -26,19 +25,15 @@ export async function startMachine(clock: Clock = systemClock) {
   const used = new Set<string>();
   const stateOf = (volume: string) => Promise.resolve(used.has(volume) ? ('used' as const) : ('idle' as const));
   const trash = new Trash({ clock, log: silentLogger, disk: new PoolTrashDisk(command, pool) });
-  const serve = copyServer({ clock, random: systemRandom, command, pool, trash, stateOf });
+  const handlers = copyHandlers({ clock, random: systemRandom, command, pool, trash, stateOf });
   const traffic = { receivedBytes: 0 };
-  const server = createServer((incoming, response) => {
-    const { socket } = incoming;
+  const server = await serveMethods(handlers);
+  server.prependListener('request', ({ socket }: IncomingMessage, response: ServerResponse) => {
     const before = socket.bytesRead;
     response.once('close', () => (traffic.receivedBytes += socket.bytesRead - before));
-    void serve(incoming, response);
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  const nodes = copyNodes((_node, method, path, signal) =>
-    request({ host: '127.0.0.1', port, method, path, ...(signal ? { signal } : {}) }),
-  );
+  });
+  const port = portOf(server);
+  const nodes = copyNodes(clientAt(() => port));
   return {
     directory,
     pool,

@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { createServer, request, type IncomingMessage, type Server } from 'node:http';
+import { request, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,15 +19,16 @@ import { pack } from 'tar-stream';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemCommand } from '../../../src/host/command.js';
-import { ARCHIVES_PATH, HEADER, notesIn, TRIAL } from '../../../src/node/volumes/archives/protocol.js';
+import { notesIn, TRIAL } from '../../../src/node/volumes/archives/protocol.js';
 import { STAGING } from '../../../src/node/volumes/archives/unpack-plan.js';
-import { archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
+import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { eventually } from '../../support/eventually.js';
+import { serveMethods } from '../../support/node-calls.js';
 
 const MIB = 2 ** 20;
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
@@ -65,7 +66,7 @@ function archiveOf(
       metadata: { name, annotations: { [COPIES]: 'here' } },
       spec: { capacity: { storage: String(sizes.get(name)) }, csi: { driver: SKEIN_DRIVER, volumeHandle: name } },
     });
-    const answer = archivesHandler({
+    const handlers = archiveHandlers({
       command: systemCommand,
       pool,
       trash: new Trash({ clock: new ManualClock(), log: silentLogger, disk: new PoolTrashDisk(systemCommand, pool) }),
@@ -81,8 +82,7 @@ function archiveOf(
       unpacked: () => Promise.resolve(),
       loaded: () => Promise.resolve(),
     });
-    server = createServer((...both) => void answer(...both)).listen(0, '127.0.0.1');
-    await once(server, 'listening');
+    server = await serveMethods(handlers);
   });
   async function clear(): Promise<void> {
     for (const name of sizes.keys()) {
@@ -107,7 +107,14 @@ function archiveOf(
   }
   function open(method: string, name: string, headers = {}) {
     const { port } = server.address() as AddressInfo;
-    const call = request({ host: '127.0.0.1', port, method, path: ARCHIVES_PATH + name, headers, agent: false });
+    const call = request({
+      host: '127.0.0.1',
+      port,
+      method,
+      path: `/skein/v1/volume-archives/${name}`,
+      headers,
+      agent: false,
+    });
     const answer = once(call, 'response').then(async (args) => {
       const response = args[0] as IncomingMessage;
       return { status: response.statusCode, notes: notesIn(response.headers.warning), body: await buffer(response) };
@@ -122,13 +129,13 @@ function archiveOf(
   }
   async function load(name: string, bytes: number, archive: Buffer, headers = {}) {
     if (name !== TRIAL) sizes.set(name, bytes);
-    const { call, answer } = open('PUT', name, { [HEADER.volumeBytes]: bytes, ...headers });
+    const { call, answer } = open('PUT', name, { 'skein-volume-bytes': bytes, ...headers });
     call.end(archive);
     const { status, notes, body } = await answer;
     return { status, text: notes ?? body.toString() };
   }
   const DONE = { status: 204, text: '' };
-  const ofBackup = (archive: Buffer) => ({ [HEADER.archiveBytes]: archive.length });
+  const ofBackup = (archive: Buffer) => ({ 'skein-archive-bytes': archive.length });
 
   it('give back everything that the files of random trees had, in new and in existing volumes', async () => {
     for (let seed = SEED * 1_000; seed < SEED * 1_000 + 4 * SCALE; seed++) {
@@ -243,7 +250,7 @@ function archiveOf(
       await new PoolTrashDisk(systemCommand, pool).settle('btrfs');
       const { freeBytes, totalBytes } = await pool.room('btrfs');
       takenBytes += freeBytes - share * totalBytes - 10 * MIB;
-      const answer = await load(name, 50 * MIB, archive, { [HEADER.archiveBytes]: 1 });
+      const answer = await load(name, 50 * MIB, archive, { 'skein-archive-bytes': 1 });
       assert.deepEqual(answer, { status: 507, text: 'not enough free space for the files' });
       assert.deepEqual(await volumes(), ['other']);
     }
@@ -261,7 +268,7 @@ function archiveOf(
 
   it('are tried in a plain directory too, which is erased however deep it is', async () => {
     const archive = await archiveOf({ name: `${`${'d'.repeat(249)}/`.repeat(40)}file`, content: 'deep' });
-    assert.deepEqual(await load(TRIAL, MIB, archive, { [HEADER.directory]: 'true' }), DONE);
+    assert.deepEqual(await load(TRIAL, MIB, archive, { 'skein-directory': 'true' }), DONE);
     assert.deepEqual(await readdir(await pool.directoryOf('plain')), []);
   });
 

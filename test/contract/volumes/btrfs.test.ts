@@ -4,8 +4,6 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, statfs, symlink, truncate, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { constants, tmpdir } from 'node:os';
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -16,7 +14,7 @@ import { silentLogger } from '../../../src/base/log.js';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { sealCommand } from '../../../src/federation/volumes/pinned-stream.js';
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';
-import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
+import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { VolumeGuard } from '../../../src/node/volumes/replicated/guard.js';
 import { mountWriters, poolWriters } from '../../../src/node/volumes/replicated/writers.js';
@@ -25,6 +23,7 @@ import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { portOf, serveMethods } from '../../support/node-calls.js';
 
 const MIB = 2 ** 20;
 const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && existsSync('/dev/loop-control');
@@ -430,7 +429,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       metadata: { name: 'data' },
       spec: { capacity: { storage: '10Mi' }, csi: { driver: SKEIN_DRIVER, volumeHandle: 'data' } },
     };
-    const answer = archivesHandler({
+    const handlers = archiveHandlers({
       command: systemCommand,
       pool,
       log: silentLogger,
@@ -448,9 +447,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       unpacked: () => Promise.resolve(),
       loaded: () => Promise.resolve(),
     });
-    const server = createServer((request, response) => void answer(request, response)).listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${ARCHIVES_PATH}data`;
+    const server = await serveMethods(handlers);
+    const url = `http://127.0.0.1:${portOf(server)}/skein/v1/volume-archives/data`;
     const files = join(directory, 'files');
     await mkdir(join(files, 'below'), { recursive: true });
     const load = async () => {

@@ -4,11 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,14 +17,14 @@ import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../
 import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
-import { ARCHIVES_PATH, archivesHandler } from '../../../src/node/volumes/archives/volume-archives.js';
+import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { unmountBelow } from '../../../src/node/volumes/mounts.js';
 import { VolumeBusyError } from '../../../src/node/volumes/payloads.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../../../src/node/volumes/replicated/replicated-volumes.js';
 import type { SnapshotNumber } from '../../../src/node/volumes/replicated/snapshot-number.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
-import { transferHandler, type NodeRequest } from '../../../src/node/volumes/replicated/transfer.js';
+import { transferHandlers } from '../../../src/node/volumes/replicated/transfer.js';
 import { recordUse } from '../../../src/node/volumes/replicated/volume-users.js';
 import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
@@ -34,6 +32,8 @@ import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 import { harness } from '../../unit/control/controllers/harness.js';
+import { NodeClient } from '../../../src/client/node-calls/client.js';
+import { portOf, serveMethods } from '../../support/node-calls.js';
 import { waitsForFiles } from './file-work.js';
 import { intercepted } from './intercepted-client.js';
 
@@ -62,11 +62,11 @@ export class Site {
     return machine;
   }
 
-  readonly request: NodeRequest = (to, method, path, signal) => {
+  readonly calls = new NodeClient(this.clock, (to, options) => {
     const port = this.ports.get(to) ?? assert.fail(`no address of ${to}`);
     this.busy++;
-    return request({ host: '127.0.0.1', port, method, path, signal, agent: false }).once('close', () => this.busy--);
-  };
+    return request({ ...options, host: '127.0.0.1', port, agent: false }).once('close', () => this.busy--);
+  });
 
   async idle(): Promise<void> {
     do await sleep(2);
@@ -163,7 +163,7 @@ async function createAgent(site: Site, node: string, root: string) {
       ...deps,
       claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
       contents: h.informers.of(VOLUMESNAPSHOTCONTENTS),
-      request: site.request,
+      calls: site.calls,
       instance: { id: `${node}-${site.boots.get(node) ?? 0}`, uptimeMs: () => 0 },
       registeredPeers: () => undefined,
       sharedWriters: () => Promise.resolve(undefined),
@@ -175,8 +175,8 @@ async function createAgent(site: Site, node: string, root: string) {
     ...volumes.services,
     snapshotter({ ...deps, contents: h.informers.of(VOLUMESNAPSHOTCONTENTS), data: volumes }, node),
   ];
-  const transfers = transferHandler(volumes, h.log);
-  const archives = archivesHandler({
+  const transfers = transferHandlers(volumes, site.clock);
+  const archives = archiveHandlers({
     ...deps,
     claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
     node,
@@ -188,9 +188,8 @@ async function createAgent(site: Site, node: string, root: string) {
     unpacked: (volume) => volumes.unpacked(volume),
     loaded: (volume) => volumes.loaded(volume),
   });
-  const server = createServer((...both) => void (transfers(...both) || archives(...both))).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  site.ports.set(node, (server.address() as AddressInfo).port);
+  const server = await serveMethods({ ...transfers, ...archives });
+  site.ports.set(node, portOf(server));
   return {
     volumes,
     pool: deps.pool,
@@ -327,7 +326,10 @@ export class Machine {
   }
 
   private async archive(init: RequestInit): Promise<number> {
-    const response = await fetch(`http://127.0.0.1:${this.site.ports.get(this.name)}${ARCHIVES_PATH}data`, init);
+    const response = await fetch(
+      `http://127.0.0.1:${this.site.ports.get(this.name)}/skein/v1/volume-archives/data`,
+      init,
+    );
     await response.arrayBuffer();
     return response.status;
   }

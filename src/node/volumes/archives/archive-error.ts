@@ -4,7 +4,9 @@ export class ArchiveError extends Error {
 }
 
 /** A request that this machine does not carry out in its present state. Nothing was changed. */
-export class Refusal extends Error {}
+export class Refusal extends Error {
+  readonly code = 'ERR_VOLUME_REFUSED';
+}
 
 /** A file name for a message. Names are kept as Latin-1 strings, one character for each byte. */
 export function shownName(name: string): string {

@@ -1,15 +1,11 @@
 /**
- * The files of a volume as a tar archive, out of this machine and into it, for backups. On the node server:
+ * The `archives` methods: the files of a volume as a tar archive, out of this machine and into it, for backups.
  *
- * | request | answer |
- * |---|---|
- * | `GET /skein/v1/volume-archives/<volume>` | the archive, of one instant where the volume is on btrfs; 409 when this machine has neither the volume nor its final copy |
- * | `PUT /skein/v1/volume-archives/<volume>` | 204 when all of it is in the volume and on the disk; 409 when that has files already or is being loaded, or this machine has a copy of it; 422 for an unusable archive; 507 without room |
- * | `PUT /skein/v1/volume-archives/_trial` | the same, into a scratch volume that is erased again |
+ * An archive is of one instant where the volume is on btrfs. Saving is refused when this machine has neither the volume nor its final
+ * copy. Loading is refused when the volume has files already or is being loaded, or when this machine has a copy of it.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { dirname, join } from 'node:path';
-import { finished } from 'node:stream';
+import { PassThrough, type Readable } from 'node:stream';
 import type { Command } from '../../../host/command.js';
 import type { Bytes } from '../../../host/piped-command.js';
 import { renameForGood } from '../../../base/directories.js';
@@ -19,13 +15,13 @@ import { KeyedMutex } from '../keyed-mutex.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { Trash } from '../trash/trash.js';
-import { ArchiveError, Refusal } from './archive-error.js';
+import type { NodeHandlers, ParametersOf } from '../../../client/node-calls/calls.js';
+import { deferred } from '../../../base/deferred.js';
+import { Refusal } from './archive-error.js';
 import { expectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
 import { pack } from './pack.js';
-import { ARCHIVES_PATH, HEADER, NO_ROOM, TRIAL, UNUSABLE, warningOf } from './protocol.js';
+import { TRIAL, warningOf } from './protocol.js';
 import { refuseUnlessEmpty, VolumeFiller } from './volume-filler.js';
-
-export { ARCHIVES_PATH };
 
 export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
   readonly command: Command;
@@ -54,25 +50,16 @@ const SPARED_BY_LOAD = [0.03, 1.25 * 2 ** 30] as const;
 /** A trial must neither evict pods nor make the trash give up data. */
 const SPARED_BY_TRIAL = [0.15, Infinity] as const;
 
-/** Answers requests for {@link ARCHIVES_PATH}; false leaves others alone. Only for callers that may do everything on this node. */
-export function archivesHandler(
-  deps: VolumeArchivesDeps,
-): (request: IncomingMessage, response: ServerResponse) => boolean {
+export function archiveHandlers(deps: VolumeArchivesDeps): NodeHandlers {
   const archives = new VolumeArchives(deps);
-  return (request, response) => {
-    if (!request.url?.startsWith(ARCHIVES_PATH)) return false;
-    const volume = request.url.slice(ARCHIVES_PATH.length);
-    archives.answer(volume, request, response).catch((error: unknown) => {
-      deps.log.warn('an archive of a volume failed', { volume, error: errorText(error) });
-      if (response.headersSent) return void response.destroy();
-      const text = errorText(error);
-      response
-        .writeHead(statusOf(error), { connection: 'close', 'content-length': Buffer.byteLength(text) })
-        .write(text);
-      // Closing with unread input would reset the connection, and the sender might never see the answer.
-      finished(request.resume(), () => response.end());
-    });
-    return true;
+  return {
+    'archives.save': async ({ volume, orOutdated }) => ({
+      content: await archives.save(volume, orOutdated === 'true'),
+    }),
+    async 'archives.load'(parameters, { data }) {
+      const notes = await archives.take(parameters, data.iterator({ destroyOnReturn: false }) as Bytes);
+      return { warning: notes.length > 0 ? warningOf(notes) : undefined };
+    },
   };
 }
 
@@ -91,21 +78,8 @@ export function trialCleaner({ trash, log }: Pick<VolumeArchivesDeps, 'trash' | 
   };
 }
 
-function statusOf(error: unknown): number {
-  if (error instanceof Refusal) return 409;
-  if (error instanceof ArchiveError) return UNUSABLE;
-  return error instanceof PoolError && error.code === 'ERR_POOL_FULL' ? NO_ROOM : 500;
-}
-
-function bytesIn({ headers }: IncomingMessage, name: string): number | undefined {
-  const text = headers[name];
-  if (text === undefined) return undefined;
-  if (!/^\d{1,15}$/.test(String(text))) throw new Refusal(`the header ${name} is not a number of bytes`);
-  return Number(text);
-}
-
-/** A failure must leave the connection open for the answer. */
-const bodyOf = (request: IncomingMessage) => request.iterator({ destroyOnReturn: false }) as Bytes;
+type Load = ParametersOf<'archives.load'>;
+const bytesIn = (text: string | undefined) => (text === undefined ? undefined : Number(text));
 
 class VolumeArchives {
   private readonly loading = new Set<string>();
@@ -116,32 +90,47 @@ class VolumeArchives {
     this.filler = new VolumeFiller(deps.command, deps.pool);
   }
 
-  async answer(volume: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (request.method === 'GET') return this.save(volume, request, response);
-    if (request.method !== 'PUT') return void response.writeHead(405).end();
-    const notes = await (volume === TRIAL ? this.trials.take('', () => this.try(request)) : this.load(volume, request));
-    if (notes.length > 0 && volume !== TRIAL)
-      this.deps.log.warn('a loaded volume differs from its archive', { volume, notes });
-    response.writeHead(204, notes.length > 0 ? { warning: warningOf(notes) } : {}).end();
+  /** Resolves with the notes on how the volume differs from the archive. */
+  async take(load: Load, archive: Bytes): Promise<string[]> {
+    const { volume } = load;
+    if (volume === TRIAL) return this.trials.take('', () => this.try(load, archive));
+    const notes = await this.load(load, archive);
+    if (notes.length > 0) this.deps.log.warn('a loaded volume differs from its archive', { volume, notes });
+    return notes;
   }
 
-  private async save(volume: string, { headers }: IncomingMessage, response: ServerResponse): Promise<void> {
+  /** Resolves as soon as the archive begins. The snapshot behind it is kept until the stream has ended. */
+  save(volume: string, orOutdated: boolean): Promise<Readable> {
+    const begun = deferred<Readable>();
+    const content = new PassThrough().on('error', () => undefined);
+    const send = (still: string) => {
+      begun.resolve(content);
+      return pack(still, content);
+    };
+    this.withStill(volume, orOutdated, send).catch((error: unknown) => {
+      this.deps.log.warn('failed to make the archive of a volume', { volume, error: errorText(error) });
+      begun.reject(error);
+      if (!content.writableEnded) content.destroy(error as Error);
+    });
+    return begun.promise;
+  }
+
+  private async withStill(volume: string, orOutdated: boolean, use: (path: string) => Promise<void>): Promise<void> {
     const { pool, node, has, frozen, frozenCopy } = this.deps;
-    const send = (still: string) => pack(still, response.writeHead(200, { 'content-type': 'application/x-tar' }));
     const path = await pool.find(volume);
-    if (path !== undefined && (await has(volume))) return frozen(volume, path, send);
-    if (!(await frozenCopy(volume, headers[HEADER.outdated] === 'true', send)))
+    if (path !== undefined && (await has(volume))) return frozen(volume, path, use);
+    if (!(await frozenCopy(volume, orOutdated, use)))
       throw new Refusal(`node ${node} does not have the volume ${volume}`);
   }
 
-  private async load(volume: string, request: IncomingMessage): Promise<string[]> {
+  private async load({ volume, archiveBytes }: Load, archive: Bytes): Promise<string[]> {
     const { deps, loading } = this;
     if (await deps.isCopy(volume))
       throw new Refusal(`node ${deps.node} has a copy of the volume ${volume}: nothing was changed`);
     if (loading.has(volume)) throw new Refusal(`the volume ${volume} is being loaded already: nothing was changed`);
     loading.add(volume);
     try {
-      const notes = await this.fill(volume, request);
+      const notes = await this.fill(volume, bytesIn(archiveBytes), archive);
       await deps.loaded(volume);
       return notes;
     } finally {
@@ -149,33 +138,33 @@ class VolumeArchives {
     }
   }
 
-  private async fill(volume: string, request: IncomingMessage): Promise<string[]> {
+  private async fill(volume: string, archiveBytes: number | undefined, archive: Bytes): Promise<string[]> {
     const { pool, trash, node, has, unpacked } = this.deps;
     const expected = await expectedVolume(this.deps, volume);
     if (!expected) throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
     const kept = await pool.find(volume);
     if (kept !== undefined) await refuseUnlessEmpty(volume, kept);
-    const filling = { ...expected, archiveBytes: bytesIn(request, HEADER.archiveBytes), spared: SPARED_BY_LOAD };
-    if (await has(volume)) return this.filler.fill({ ...filling, name: volume, isInUse: true }, bodyOf(request));
+    const filling = { ...expected, archiveBytes, spared: SPARED_BY_LOAD };
+    if (await has(volume)) return this.filler.fill({ ...filling, name: volume, isInUse: true }, archive);
     // A volume that is not here yet gets its name when all files are in it: pods wait for that.
     const name = loadingNameOf(volume);
     await trash.put(volume, { cause: 'set-aside', reason: 'Overwritten', note: 'An archive was loaded in its place.' });
     return this.inScratch(name, expected, async (path) => {
-      const notes = await this.filler.fill({ ...filling, name, isInUse: false }, bodyOf(request));
+      const notes = await this.filler.fill({ ...filling, name, isInUse: false }, archive);
       await unpacked(volume);
       await renameForGood(path, join(dirname(path), volume));
       return notes;
     });
   }
 
-  private try(request: IncomingMessage): Promise<string[]> {
-    const [bytes = 0, archiveBytes] = [bytesIn(request, HEADER.volumeBytes), bytesIn(request, HEADER.archiveBytes)];
-    const isDirectory = request.headers[HEADER.directory] === 'true';
+  private try(load: Load, archive: Bytes): Promise<string[]> {
+    const [bytes = 0, archiveBytes] = [bytesIn(load.volumeBytes), bytesIn(load.archiveBytes)];
+    const isDirectory = load.isDirectory === 'true';
     return this.inScratch(TRIAL_VOLUME, { bytes, isDirectory }, async (path) => {
       if ((archiveBytes ?? 0) > (await this.filler.roomAt(path, SPARED_BY_TRIAL)))
         throw new PoolError('ERR_POOL_FULL', 'not enough free space for a trial');
       const filling = { name: TRIAL_VOLUME, bytes, archiveBytes, isInUse: false, spared: SPARED_BY_TRIAL };
-      return this.filler.fill(filling, bodyOf(request));
+      return this.filler.fill(filling, archive);
     });
   }
 

@@ -1,22 +1,20 @@
 /** The volumes that this node serves over NFS: each from the first request for it until no client has been connected for a while. */
 import { mkdir, rm } from 'node:fs/promises';
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import { pipeline, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
 import { KeyedMutex } from '../keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import { exportedVolumes, exportsDirectory } from '../replicated/volume-users.js';
+import { NodeCallError, type Call, type NodeHandlers } from '../../../client/node-calls/calls.js';
 import { NfsConnections, type NfsClient } from './connections.js';
 import { Ganesha } from './ganesha.js';
-import { CONNECTION, NFS_PATH, TERM_HEADER } from './protocol.js';
 
 export interface NfsExportsDeps {
   readonly clock: Clock;
   readonly command: Command;
-  readonly clientOf: (request: IncomingMessage) => NfsClient;
   /** Whether a client may keep its connections, which are authorized only when they are made. */
   readonly isWelcome: (client: NfsClient) => boolean;
   /** Why this node does not serve the volume; undefined if it may. */
@@ -33,8 +31,8 @@ interface Served {
 
 /** Longer than a client's agent takes to restart. */
 const IDLE_MS = 120_000;
-/** By TCP keepalive, the connections of a machine that has lost power end. */
-const KEEPALIVE_MS = 60_000;
+
+const refuse = (error: unknown) => Promise.reject(new NodeCallError(409, errorText(error)));
 
 export class NfsExports {
   private readonly served = new Map<string, Served>();
@@ -45,28 +43,28 @@ export class NfsExports {
     private readonly dataDir: string,
   ) {}
 
-  async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const [volume = '', rest] = (request.url ?? '').slice(NFS_PATH.length).split('/');
-    if (request.method !== 'POST' || (rest ?? CONNECTION) !== CONNECTION) return void response.writeHead(400).end();
+  readonly handlers: NodeHandlers = {
+    'nfs.prepare': ({ volume }) => this.prepare(volume).then(({ term }) => ({ term }), refuse),
+    'nfs.connect': ({ volume }, call) => this.connect(volume, call).catch(refuse),
+  };
+
+  private async prepare(volume: string): Promise<{ served: Served; term: string }> {
+    const { served, term } = await this.turns.take(volume, () => this.serve(volume));
+    return { served, term: String(term) };
+  }
+
+  /** Either side may end a connection at any time, and the client then makes another. */
+  private async connect(volume: string, { caller, data }: Call): Promise<{ term: string; content: Readable }> {
+    const { served, term } = await this.prepare(volume);
+    const connection = { client: { user: caller.user ?? '', worker: caller.worker }, close: () => void data.destroy() };
+    const forget = () => served.connections.delete(connection);
+    served.connections.add(connection);
     try {
-      const { served, term } = await this.turns.take(volume, () => this.serve(volume));
-      const headers = { [TERM_HEADER]: String(term) };
-      if (rest === undefined) return void response.writeHead(200, headers).end();
-      const connection = { client: this.deps.clientOf(request), close: () => void response.destroy() };
-      served.connections.add(connection);
-      try {
-        const socket = await served.server.connect();
-        request.socket.setKeepAlive(true, KEEPALIVE_MS);
-        response.writeHead(200, headers).flushHeaders();
-        // Either side may end a connection at any time, and the client then makes another.
-        await Promise.race([pipeline(request, socket), pipeline(socket, response)]).catch(() => undefined);
-        socket.destroy();
-        response.destroy();
-      } finally {
-        served.connections.delete(connection);
-      }
+      const socket = (await served.server.connect()).once('close', forget);
+      return { term, content: pipeline(data, socket, () => socket.destroy()) };
     } catch (error) {
-      response.writeHead(409, { connection: 'close' }).end(errorText(error));
+      forget();
+      throw error;
     }
   }
 

@@ -8,21 +8,21 @@ import { mountsNfs } from '../../../api/workers/nodes.js';
 import type { Lister } from '../../../client/informer.js';
 import type { VolumePool } from '../pool/volume-pool.js';
 import type { ReplicatedVolumes } from '../replicated/replicated-volumes.js';
-import type { NodeRequest } from '../replicated/transfer.js';
 import { volumeUsers } from '../replicated/volume-users.js';
 import { VolumeError } from '../volume-error.js';
-import { NfsExports, type NfsExportsDeps } from './exports.js';
+import type { NodeCalls } from '../../../client/node-calls/calls.js';
+import { NfsExports } from './exports.js';
 import { mayMount, serverOf, shouldHandOver } from './plan.js';
 import { SharedMounts } from './shared-mounts.js';
 
-export interface NfsSharingDeps extends Pick<NfsExportsDeps, 'clientOf'> {
+export interface NfsSharingDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly command: Command;
   readonly pool: Pick<VolumePool, 'find'>;
   readonly volumes: Lister<PersistentVolume>;
   readonly nodes: Lister<Node>;
-  readonly request: NodeRequest;
+  readonly calls: NodeCalls;
   readonly replicated: Pick<ReplicatedVolumes, 'leases' | 'leaseOf' | 'killUsers'>;
 }
 

@@ -1,17 +1,15 @@
 /** The loopback address at which this machine's kernel finds one volume's NFS server, wherever that runs. */
 import { once } from 'node:events';
-import type { ClientRequest, IncomingMessage } from 'node:http';
 import { createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { errorText, type Logger } from '../../../base/log.js';
-import { responseOf, textOf, type NodeRequest } from '../replicated/transfer.js';
 import { VolumeError } from '../volume-error.js';
+import type { NodeCalls } from '../../../client/node-calls/calls.js';
 import { CLIENT_PORTS, loopbackAddressOf, TUNNEL_PORT } from './plan.js';
-import { CONNECTION, NFS_PATH, TERM_HEADER } from './protocol.js';
 
 export interface NfsTunnelDeps {
   readonly log: Logger;
-  readonly request: NodeRequest;
+  readonly calls: NodeCalls;
   readonly serverOf: (volume: string) => string | undefined;
 }
 
@@ -54,21 +52,17 @@ export class NfsTunnel {
   /** Has the node serve the volume, and returns the volume's term. */
   async prepare(node: string): Promise<number> {
     try {
-      const request = this.deps.request(node, 'POST', NFS_PATH + this.volume);
-      const { response, term } = await this.answerOf(node, request.end());
-      response.resume();
-      return term;
+      return this.note(node, await this.deps.calls.call(node, 'nfs.prepare', { volume: this.volume }));
     } catch (cause) {
       throw new VolumeError(`node ${node} does not serve the volume over NFS: ${errorText(cause)}`, { cause });
     }
   }
 
-  private async answerOf(node: string, request: ClientRequest): Promise<{ response: IncomingMessage; term: number }> {
-    const response = await responseOf(request);
-    const term = Number(response.headers[TERM_HEADER]);
-    if (response.statusCode !== 200 || !Number.isSafeInteger(term)) throw new Error(await textOf(response));
+  private note(node: string, answer: { readonly term?: string | undefined }): number {
+    const term = Number(answer.term);
+    if (!Number.isSafeInteger(term)) throw new Error('its answer has no term');
     this.known = { node, term };
-    return { response, term };
+    return term;
   }
 
   private async carry(socket: Socket): Promise<void> {
@@ -81,11 +75,10 @@ export class NfsTunnel {
     socket.once('close', () => ended.abort());
     this.connections.set(socket, node);
     try {
-      const request = this.deps.request(node, 'POST', `${NFS_PATH}${this.volume}/${CONNECTION}`, ended.signal);
-      request.on('error', () => socket.destroy()).setNoDelay(true);
-      request.flushHeaders();
-      const { response } = await this.answerOf(node, request);
-      await Promise.race([pipeline(socket, request), pipeline(response, socket)]);
+      const options = { data: socket, signal: ended.signal };
+      const answer = await this.deps.calls.call(node, 'nfs.connect', { volume: this.volume }, options);
+      this.note(node, answer);
+      await pipeline(answer.content, socket);
     } catch (error) {
       this.deps.log.debug('an NFS connection ended', { volume: this.volume, node, error: errorText(error) });
     } finally {

@@ -27,14 +27,15 @@ import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
 import { createReplication, isDriversVolume, type ReplicationDeps } from './replication.js';
 import { settingsOf } from './replicator.js';
-import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
+import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
-import { fetchFrom, httpTransport, ONLY, Refused, sendTo, type NodeRequest, type Receiver } from './transfer.js';
+import { CopyTransport, ONLY, Refused, type Receiver } from './transfer.js';
 import { volumesInUse } from './volume-users.js';
 import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
 import type { WriteLeases } from './write-leases.js';
 import { poolWriters } from './writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
+import type { NodeCalls } from '../../../client/node-calls/calls.js';
 
 export interface ReplicatedVolumesDeps {
   readonly client: Client;
@@ -51,7 +52,7 @@ export interface ReplicatedVolumesDeps {
   readonly volumes: Informer<PersistentVolume>;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly contents: CopySizeDeps['contents'];
-  readonly request: NodeRequest;
+  readonly calls: NodeCalls;
   readonly events: EventRecorder;
   /** What processes that have a CSI driver's volume are known by; undefined when it is none, or not here. */
   readonly sharedWriters: (volume: string) => Promise<string | undefined>;
@@ -77,6 +78,7 @@ export class ReplicatedVolumes implements Receiver {
   private readonly guard: VolumeGuard;
   private readonly disk: PoolReplicaDisk;
   private readonly replica: LocalReplica;
+  private readonly transport: CopyTransport;
   private opened: Promise<Snapshots> | undefined;
   private archives = 0;
 
@@ -95,6 +97,7 @@ export class ReplicatedVolumes implements Receiver {
     };
     this.guard = new VolumeGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
+    this.transport = new CopyTransport(deps.calls);
     const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
     const { services, informer, leases, replica } = createReplication(
       {
@@ -102,7 +105,7 @@ export class ReplicatedVolumes implements Receiver {
         disk: this.disk,
         guard: this.guard,
         receipts: receiptFiles(dataDir),
-        transport: httpTransport(deps.request),
+        transport: this.transport,
         allowsCopy: (volume, { metadata }) => {
           const storageClass = classes.get('', classOfVolume(volume));
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
@@ -143,7 +146,7 @@ export class ReplicatedVolumes implements Receiver {
     return this.disk.list(volume);
   }
 
-  receive(...[volume, number, content, isTrusted = true]: Parameters<Receiver['receive']>): Promise<void> {
+  receive(volume: string, number: SnapshotNumber, content: Readable, isTrusted = true): Promise<void> {
     return this.replica.receive(volume, number, content, async () =>
       isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) },
     );
@@ -228,7 +231,7 @@ export class ReplicatedVolumes implements Receiver {
 
   async send(snapshot: string, node: string): Promise<void> {
     const content = await (await this.snapshots()).send(snapshot, ONLY, undefined, NEVER);
-    await sendTo(this.deps.request, node, snapshot, ONLY, content);
+    await this.transport.send(node, snapshot, ONLY, content);
   }
 
   /** See `VolumeArchivesDeps`. */
@@ -285,7 +288,6 @@ export class ReplicatedVolumes implements Receiver {
   }
 
   private async bring(name: string, bytes: number, { snapshot, volume, homes }: VolumeSource): Promise<void> {
-    const path = snapshot === undefined ? `${volume}/as/${name}` : `${snapshot}/${numberText(ONLY)}`;
     const snapshots = await this.snapshots();
     let failure: unknown = new Error(`no machine has the data of ${snapshot ?? volume}`);
     for (const home of homes) {
@@ -294,7 +296,9 @@ export class ReplicatedVolumes implements Receiver {
         // Before the request: a worker can delete its own Node before it answers.
         const sender = this.deps.nodes.get('', home);
         const isTrusted = sender !== undefined && workerIdOf(sender) === undefined;
-        const content = await fetchFrom(this.deps.request, home, path);
+        const content = await (snapshot === undefined
+          ? this.transport.clone(home, volume ?? '', name)
+          : this.transport.fetch(home, snapshot, ONLY));
         const fromWorker = isTrusted ? undefined : { clock: this.deps.clock, bytes };
         return await snapshots.receive(name, ONLY, content, undefined, fromWorker).finally(() => content.destroy());
       } catch (error) {

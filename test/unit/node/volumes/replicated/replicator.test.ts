@@ -14,9 +14,12 @@ import { PoolError } from '../../../../../src/node/volumes/pool/volume-pool.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
 import type { SnapshotNumber } from '../../../../../src/node/volumes/replicated/snapshot-number.js';
 import type { Snapshots } from '../../../../../src/node/volumes/replicated/snapshots.js';
-import { httpTransport, transferHandler } from '../../../../../src/node/volumes/replicated/transfer.js';
+import { CopyTransport, transferHandlers } from '../../../../../src/node/volumes/replicated/transfer.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../../src/testing/memory-client.js';
+import { NodeClient } from '../../../../../src/client/node-calls/client.js';
+import { methodServer } from '../../../../../src/client/node-calls/server.js';
+import { PEER } from '../../../../support/node-calls.js';
 
 describe('copies of volumes', () => {
   let clock: ManualClock;
@@ -58,7 +61,7 @@ describe('copies of volumes', () => {
     returned = undefined;
     receive = () => Promise.resolve();
     other = node('Unknown');
-    const transfers = transferHandler(
+    const handlers = transferHandlers(
       {
         list: () => Promise.resolve(arrived.map((count) => ({ term: 1, count }))),
         receive: async (_, number, content) => {
@@ -69,8 +72,9 @@ describe('copies of volumes', () => {
         read: () => Promise.reject(new Error('nobody asks')),
         clone: () => Promise.reject(new Error('nobody asks')),
       },
-      silentLogger,
+      clock,
     );
+    const transfers = methodServer({ clock, log: silentLogger, callerOf: () => PEER }, handlers);
     server = createServer((request, response) => {
       if (transfers(request, response)) return;
       if (request.method === 'GET') response.end('[]');
@@ -114,11 +118,13 @@ describe('copies of volumes', () => {
           release: (_, final) => Promise.resolve(void (returned = final)),
         },
         snapshots: () => Promise.resolve(snapshots as Snapshots),
-        transport: httpTransport((to, method, path, signal) => {
-          if (to !== 'b') return request({ port, method, path: '/slow', ...(signal ? { signal } : {}) });
-          asked += 1;
-          return request({ port, method, path, ...(signal ? { signal } : {}) }).once('close', () => (asked -= 1));
-        }),
+        transport: new CopyTransport(
+          new NodeClient(clock, (to, options) => {
+            if (to !== 'b') return request({ ...options, port, path: '/slow' });
+            asked += 1;
+            return request({ ...options, port }).once('close', () => (asked -= 1));
+          }),
+        ),
         isHere: () => Promise.resolve(true),
         used: () => Promise.resolve(new Set(isUsed ? ['v'] : [])),
         onLag: (_, ms) => Promise.resolve(void (behindMs = ms)),

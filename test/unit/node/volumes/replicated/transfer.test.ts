@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
-import { ONLY, sendTo } from '../../../../../src/node/volumes/replicated/transfer.js';
+import { CopyTransport, ONLY } from '../../../../../src/node/volumes/replicated/transfer.js';
+import { clientAt } from '../../../../support/node-calls.js';
 
 describe('a snapshot for a machine without an address', () => {
   it('is closed, so that the program that reads it ends', async () => {
     const content = new PassThrough();
-    const request = () => assert.fail('nobody knows the address');
-    await assert.rejects(sendTo(request, 'gone', 'v', ONLY, content), /address/);
+    const transport = new CopyTransport(clientAt(() => assert.fail('nobody knows the address')));
+    await assert.rejects(transport.send('gone', 'v', ONLY, content), /address/);
     assert.ok(content.destroyed);
   });
 });

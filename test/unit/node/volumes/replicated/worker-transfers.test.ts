@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { request } from 'node:http';
 import { PassThrough } from 'node:stream';
-import { silentLogger } from '../../../../../src/base/log.js';
 import { paced, STALL_MS, TRANSFER_MS } from '../../../../../src/node/volumes/replicated/pace.js';
 import {
-  fetchFrom,
+  CopyTransport,
   MAX_FETCHES_PER_WORKER,
-  transferHandler,
-  type NodeRequest,
+  ONLY,
+  transferHandlers,
 } from '../../../../../src/node/volumes/replicated/transfer.js';
 import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { NodeClient } from '../../../../../src/client/node-calls/client.js';
+import { PEER, portOf, serveMethods, workerNamed } from '../../../../support/node-calls.js';
 
 describe('a transfer with a worker', () => {
   async function endOf(bytesPerMinute: number) {
@@ -40,20 +39,19 @@ describe('a transfer with a worker', () => {
       return Promise.resolve(source);
     };
     const receiver = { read, clone: read, list: () => Promise.resolve([]), receive: () => Promise.resolve() };
-    const handler = transferHandler(receiver, silentLogger, {
-      clock,
-      nameOf: ({ headers: { from } }) => (from === 'peer' ? undefined : from),
-    });
-    const server = createServer((...both) => void handler(...both)).listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const { port } = server.address() as AddressInfo;
-    const as: NodeRequest = (from, method, path) =>
-      request({ host: '127.0.0.1', port, method, path, agent: false, headers: { from } });
+    const server = await serveMethods(transferHandlers(receiver, clock), ({ headers: { from = '' } }) =>
+      from === 'peer' ? PEER : workerNamed(from),
+    );
+    const as = new CopyTransport(
+      new NodeClient(clock, (from, options) =>
+        request({ ...options, host: '127.0.0.1', port: portOf(server), agent: false, headers: { from } }),
+      ),
+    );
     try {
-      await fetchFrom(as, 'peer', 'data/1.1');
-      for (let count = 0; count < MAX_FETCHES_PER_WORKER; count++) await fetchFrom(as, 'w1', 'data/as/clone-a');
-      await assert.rejects(fetchFrom(as, 'w1', 'data/1.1'), /status 409: w1 is fetching 8 volumes already/);
-      await fetchFrom(as, 'w2', 'data/1.1');
+      await as.fetch('peer', 'data', ONLY);
+      for (let count = 0; count < MAX_FETCHES_PER_WORKER; count++) await as.clone('w1', 'data', 'clone-a');
+      await assert.rejects(as.fetch('w1', 'data', ONLY), /status 409: w1 is fetching 8 volumes already/);
+      await as.fetch('w2', 'data', ONLY);
       const closed = sources.slice(1).map((source) => new Promise((resolve) => source.once('close', resolve)));
       await clock.advance(STALL_MS);
       await Promise.all(closed);
