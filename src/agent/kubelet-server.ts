@@ -1,14 +1,14 @@
 /** Wires the kubelet's HTTP servers and the routes that skein adds to them. */
 import { inNetwork, parseAddress, parseNetwork } from '../base/ip-address.js';
 import type { ImageManager } from '../node/images/image-manager.js';
-import { ImageServer } from '../node/images/image-server.js';
+import { imageHandlers } from '../node/images/image-server.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { buildInfo } from '../admin/cluster-metrics.js';
 import { type NodeDeps } from './kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
-import { callerOf, isFromWorker, kubeletAuthorization } from '../security/authz/kubelet-access.js';
+import { callerOf, kubeletAuthorization } from '../security/authz/kubelet-access.js';
 import { serveArchive } from '../admin/upgrades.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
@@ -42,10 +42,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
   const { kubelet, runtime } = parts;
   const { config, nodeName } = settings;
   const inventory = cachedInventory(deps.clock);
-  const imageServer = new ImageServer(runtime, deps.log, {
-    allowed: (id, name) => parts.images.allowed(id, name),
-    isTrusted: (request) => !isFromWorker(request),
-  });
+  const images = imageHandlers(runtime, (id, name) => parts.images.allowed(id, name));
   const { metrics } = deps;
   const slis = new HealthSlis([], 'healthz');
   return new KubeletServer(
@@ -80,7 +77,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       extra: [
         serveArchive,
         ...parts.handlers.map((one) => (typeof one === 'function' ? one : methodServer({ ...deps, callerOf }, one))),
-        (request, response) => imageServer.handle(request, response),
+        methodServer({ ...deps, callerOf }, images),
       ],
     },
   );

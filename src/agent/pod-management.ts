@@ -1,11 +1,8 @@
 /** Wires what runs pods on this node: the kubelet, its images, node registration and node-pressure eviction. */
-import { request as httpsRequest } from 'node:https';
-import type { IncomingMessage } from 'node:http';
-import type { Clock } from '../base/clock.js';
 import { launchedCommand } from '../host/launcher.js';
 import type { Node, Pod } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
-import { HttpPeerImages } from '../node/images/peer-images.js';
+import { HttpPeerImages, peerLabel } from '../node/images/peer-images.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../host/machine-facts.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
@@ -18,8 +15,6 @@ import { type NodeNetworking } from './node-networking.js';
 import type { NodeVolumes } from './volumes.js';
 import { parseLabel, parseTaint } from './config-node.js';
 import { dnsIp } from './service-addresses.js';
-
-const IMAGE_REQUEST_TIMEOUT_MS = 10_000;
 
 export interface PodManagementParts {
   readonly nodes: Informer<Node>;
@@ -36,11 +31,22 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
   const { network, proxy, resolver } = parts.networking;
   const { config, nodeName, address } = settings;
   const clusterDns = [dnsIp(settings.serviceCidr)];
-  const peers = new HttpPeerImages(peerImageClient(settings, `linux/${facts.architecture}`, deps.clock), deps);
+  const peers = new HttpPeerImages(
+    {
+      platform: `linux/${facts.architecture}`,
+      peers: () => settings.peerServers().map(peerLabel),
+      calls: settings.sites.servers.calls,
+    },
+    deps,
+  );
   const eviction = createEviction(
     deps,
     { runtime, command: launchedCommand, peers, onChange: parts.onStatusChange, isWorker: settings.isWorker === true },
-    { config, nodeName, server: () => labelOf({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }) },
+    {
+      config,
+      nodeName,
+      server: () => peerLabel({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }),
+    },
   );
   const machine = { ...facts, pressure: eviction.pressure };
   const pods = (): Pod[] => kubelet.running().map(({ pod }) => pod);
@@ -94,26 +100,3 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
 }
 
 const words = (list: string) => list.split(/[\s,]+/).filter((word) => word !== '');
-
-/**
- * Labels are compared to decide who keeps an image. The address comes first because earlier releases compare addresses; the name
- * tells apart two sites' nodes that have the same one.
- */
-const labelOf = ({ name, server }: { readonly name: string; readonly server: string }) => `${server}/${name}`;
-
-function peerImageClient({ sites, peerServers }: NodeSettings, platform: string, clock: Clock) {
-  return {
-    platform,
-    peers: () => peerServers().map(labelOf),
-    request: (peer: string, path: string) =>
-      new Promise<IncomingMessage>((resolve, reject) => {
-        const server = sites.servers.kubelet(peer.slice(peer.lastIndexOf('/') + 1));
-        if (!server) throw new Error('its address is not known');
-        const request = httpsRequest({ ...server, path }, resolve);
-        const late = () => request.destroy(new Error('no answer in time'));
-        const cancel = clock.timer(IMAGE_REQUEST_TIMEOUT_MS, late);
-        request.once('response', cancel).once('error', reject).once('close', cancel);
-        request.end();
-      }),
-  };
-}

@@ -9,9 +9,8 @@ import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { Controller } from '../client/controller.js';
 import { Informer } from '../client/informer.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
-import { BLOB_PREFIX } from './blobs/placement.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import type { NodeDeps } from '../agent/kubelet.js';
+import { lazyHandlers, type NodeHandlers } from '../client/node-calls/calls.js';
 import type { RegistryParts, RegistrySettings } from './parts.js';
 
 const KEY = 'blobs';
@@ -24,7 +23,7 @@ export interface Registry {
   /** For copies from and to linked clusters. */
   readonly own: () => Promise<RegistryParts['own']>;
   /** For the kubelet's server. */
-  readonly blobHandler: ExtraHandler;
+  readonly blobHandlers: NodeHandlers;
   readonly images: ClusterImages;
   /** For backups. */
   readonly parts: () => Promise<Pick<RegistryParts, 'store' | 'blobs'>>;
@@ -66,14 +65,7 @@ export function createRegistry(
     parts: load,
     handlers: async () => (await load()).handlers,
     own: async () => (await load()).own,
-    blobHandler(request, response) {
-      if (request.url?.startsWith(BLOB_PREFIX) !== true) return false;
-      load().then(
-        ({ blobs }) => blobs.serve(request, response),
-        () => response.destroy(),
-      );
-      return true;
-    },
+    blobHandlers: lazyHandlers('blobs', async () => (await load()).blobHandlers),
     images: {
       async locate(image, namespace) {
         const located = await (await load()).locate(image, namespace);

@@ -1,110 +1,47 @@
-/**
- * Gives this node's images to its peers: two read-only request handlers for the node's HTTPS server, which has
- * authenticated the caller as a node of the cluster before it calls here.
- *
- *   GET /skein/images?ref=R       200 {"id","sizeBytes","allowed"} or 404, also when it is not for `&platform=`
- *   GET /skein/images/blob?ref=R  200 and a `docker save` archive, 404, or 503 while too many are being sent
- */
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { pipeline } from 'node:stream/promises';
-import { errorText, type Logger } from '../../base/log.js';
-import { BLOB_PATH, STATUS_PATH, type ImageStatus } from './peer-images.js';
+/** Gives this node's images to other nodes: the server's end of the `images` methods. */
+import { Readable } from 'node:stream';
+import type { Caller } from '../../api/node-calls/method.js';
+import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
+import type { Runtime } from '../runtime/runtime.js';
 import type { Allowed } from './pull-records.js';
 import { parseReference } from './reference.js';
-import type { Image, Runtime } from '../runtime/runtime.js';
 
-export interface ImageServerOptions {
-  /** Archives sent at the same time; 4 unless told. Each costs the engine a process worth of compression and disk. */
-  readonly maxStreams?: number;
-  /** Whose credentials let a pod use an image; the peer goes by the same. Everyone unless told. */
-  readonly allowed?: (id: string, reference: string) => Promise<Allowed>;
-  /**
-   * Whether the caller can be relied on to apply `allowed`. Other callers get neither a private image nor the fingerprints of its
-   * credentials, and pull it from its registry. By default every caller is.
-   */
-  readonly isTrusted?: (request: IncomingMessage) => boolean;
-}
+/** Archives that are sent at the same time. Each costs the engine a process's worth of compression and disk. */
+const MAX_STREAMS = 4;
 
-type ImageSource = Pick<Runtime, 'imageStatus' | 'saveImage'>;
-type Offered = Image & { readonly allowed: Allowed };
+/** @param allowedFor says whose credentials let a pod use an image. The other node applies the same rule. */
+export function imageHandlers(
+  runtime: Pick<Runtime, 'imageStatus' | 'saveImage'>,
+  allowedFor: (id: string, reference: string) => Promise<Allowed>,
+): NodeHandlers {
+  let streams = 0;
 
-export class ImageServer {
-  private streams = 0;
-  private readonly maxStreams: number;
-
-  constructor(
-    private readonly runtime: ImageSource,
-    private readonly log: Logger,
-    private readonly options: ImageServerOptions = {},
-  ) {
-    this.maxStreams = options.maxStreams ?? 4;
+  /** A worker cannot be relied on to apply the rule, so it gets neither a private image nor the fingerprints of its credentials. */
+  async function find(reference: string, { worker }: Caller) {
+    if (!parseReference(reference).ok) throw new NodeCallError(400, 'ref is not an image reference');
+    const image = await runtime.imageStatus(reference);
+    const allowed = image && (await allowedFor(image.id, reference));
+    if (!image || (worker && allowed !== undefined)) throw new NodeCallError(404, 'no such image');
+    return { ...image, allowed };
   }
 
-  /** Answers the request if it is one of ours; false when it is not. */
-  handle(request: IncomingMessage, response: ServerResponse): boolean {
-    const url = new URL(request.url ?? '/', 'https://node');
-    if (url.pathname !== STATUS_PATH && url.pathname !== BLOB_PATH) return false;
-    void this.answer(url, request, response);
-    return true;
+  /** The engine may take minutes for the first byte, so it is asked only after the answer has begun. */
+  async function* archiveOf(reference: string): AsyncGenerator<Buffer> {
+    yield* await runtime.saveImage(reference);
   }
 
-  /** Never rejects. */
-  private async answer(url: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const reference = url.searchParams.get('ref') ?? '';
-    try {
-      if (request.method !== 'GET') refuse(response, 405, 'only GET');
-      else if (!parseReference(reference).ok) refuse(response, 400, 'ref is not an image reference');
-      else if (url.pathname === STATUS_PATH) {
-        this.sendStatus(await this.find(reference, request), url.searchParams.get('platform') ?? undefined, response);
-      } else await this.sendArchive(reference, request, response);
-    } catch (error) {
-      this.log.warn('failed to send an image to a peer', { reference, error: errorText(error) });
-      if (response.headersSent) response.destroy();
-      else refuse(response, 500, errorText(error));
-    }
-  }
-
-  /** Undefined if the image is not here, or if this caller may not have it. */
-  private async find(reference: string, request: IncomingMessage): Promise<Offered | undefined> {
-    const image = await this.runtime.imageStatus(reference);
-    if (!image) return undefined;
-    const allowed = await this.options.allowed?.(image.id, reference);
-    return allowed !== undefined && this.options.isTrusted?.(request) === false ? undefined : { ...image, allowed };
-  }
-
-  private sendStatus(found: Offered | undefined, platform: string | undefined, response: ServerResponse): void {
-    const image = found?.cannotBeSaved ? undefined : found;
-    const fits = !platform || !image?.platform || image.platform === platform;
-    if (!image || !fits) {
-      refuse(response, 404, image ? `the image is for ${image.platform}` : 'no such image');
-      return;
-    }
-    const status: ImageStatus = { id: image.id, sizeBytes: image.sizeBytes, allowed: image.allowed };
-    response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(status));
-  }
-
-  private async sendArchive(reference: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (this.streams >= this.maxStreams) {
-      response.setHeader('retry-after', '1');
-      refuse(response, 503, 'too many images are being sent');
-      return;
-    }
-    this.streams++;
-    try {
-      if (!(await this.find(reference, request))) {
-        refuse(response, 404, 'no such image');
-        return;
-      }
-      // The engine may take minutes for the first byte; the peer is to know that it is worth waiting.
-      response.writeHead(200, { 'content-type': 'application/x-tar' }).flushHeaders();
-      const archive = await this.runtime.saveImage(reference);
-      await pipeline(archive, response);
-    } finally {
-      this.streams--;
-    }
-  }
-}
-
-function refuse(response: ServerResponse, status: number, message: string): void {
-  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${message}\n`);
+  return {
+    async 'images.status'({ ref, platform: wanted }, { caller }) {
+      const { id, sizeBytes, allowed, platform, cannotBeSaved } = await find(ref, caller);
+      if (cannotBeSaved) throw new NodeCallError(404, 'no such image');
+      if (wanted && platform && platform !== wanted) throw new NodeCallError(404, `the image is for ${platform}`);
+      return { id, sizeBytes, allowed };
+    },
+    async 'images.save'({ ref }, { caller }) {
+      await find(ref, caller);
+      if (streams >= MAX_STREAMS) throw new NodeCallError(503, 'too many images are being sent');
+      streams++;
+      return { content: Readable.from(archiveOf(ref), { objectMode: false }).once('close', () => streams--) };
+    },
+  };
 }

@@ -3,8 +3,6 @@ import { createHash } from 'node:crypto';
 import { compareText } from '../../base/text-order.js';
 
 export const COPIES = 2;
-/** On the kubelet's port, followed by a digest. */
-export const BLOB_PREFIX = '/skein/registry/blobs/';
 
 /** Rendezvous hashing: the first {@link COPIES} keep the blob. */
 export function rankHolders(digest: string, machines: readonly string[]): string[] {

@@ -1,22 +1,19 @@
-/**
- * The blobs of all peers. The other side is {@link SharedBlobs.serve} on each kubelet port, which only peers and administrators reach:
- * HEAD and GET read that machine's own copy, and PUT gives it one.
- */
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { pipeline } from 'node:stream/promises';
+/** The blobs of all peers: both ends of the `blobs` methods, each of which concerns the called machine's own copy. */
 import type { Readable } from 'node:stream';
 import { RegistryError } from '../../api/registry/errors.js';
 import type { Descriptor } from '../../api/registry/manifest.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { NodeCallError, type NodeCalls, type NodeHandlers } from '../../client/node-calls/calls.js';
 import type { Blob, BlobStore } from './blob-store.js';
-import { BLOB_PREFIX, COPIES, rankHolders } from './placement.js';
+import { COPIES, rankHolders } from './placement.js';
 
 export interface BlobPeers {
   readonly self: string;
   /** The other peers that are alive. */
   others(): readonly string[];
-  /** Rejects, or fails the response, when the peer stays silent. */
-  request(peer: string, method: 'HEAD' | 'GET' | 'PUT', path: string, body?: Blob): Promise<IncomingMessage>;
+  readonly calls: NodeCalls;
+  /** Ends all calls. */
+  readonly signal?: AbortSignal;
 }
 
 /** Peers that are asked at the same time. */
@@ -38,8 +35,11 @@ export class SharedBlobs {
 
   async has(machine: string, digest: string): Promise<boolean> {
     if (machine === this.peers.self) return (await this.store.sizeOf(digest)) !== undefined;
-    const response = await this.peers.request(machine, 'HEAD', BLOB_PREFIX + digest).catch(() => undefined);
-    return response?.resume().statusCode === 200;
+    const { calls, signal } = this.peers;
+    return calls.call(machine, 'blobs.has', { digest }, { signal }).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** This machine if it has a copy, else the holder that answers first, which is the nearest. */
@@ -64,9 +64,11 @@ export class SharedBlobs {
     let content: Readable | undefined;
     if (holder === this.peers.self) content = (await this.store.read(digest))?.content;
     else if (holder !== undefined) {
-      const response = await this.peers.request(holder, 'GET', BLOB_PREFIX + digest);
-      if (response.statusCode === 200) content = response;
-      else response.resume();
+      const { calls, signal } = this.peers;
+      const answer = await calls.call(holder, 'blobs.read', { digest }, { signal }).catch((error: unknown) => {
+        if (!(error instanceof NodeCallError)) throw error;
+      });
+      content = answer?.content;
     }
     if (!content) throw new RegistryError('UNAVAILABLE', `no machine that is up has ${digest}`);
     return { size, content };
@@ -95,30 +97,29 @@ export class SharedBlobs {
     const blob = await this.open(descriptor);
     try {
       if (machine === this.peers.self) return await this.store.put(descriptor.digest, blob);
-      const { statusCode } = (await this.peers.request(machine, 'PUT', BLOB_PREFIX + descriptor.digest, blob)).resume();
-      if (statusCode !== 201) throw new Error(`it answers ${statusCode}`);
+      const parameters = { digest: descriptor.digest, size: String(blob.size) };
+      await this.peers.calls.call(machine, 'blobs.write', parameters, {
+        data: blob.content,
+        signal: this.peers.signal,
+      });
     } finally {
       blob.content.destroy();
     }
   }
+}
 
-  /** Never rejects. */
-  async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const digest = (request.url ?? '').slice(BLOB_PREFIX.length);
-    try {
-      if (request.method === 'PUT') {
-        await this.store.put(digest, { size: Number(request.headers['content-length'] ?? 0), content: request });
-        return void response.writeHead(201).end();
-      }
-      const blob = await this.store.read(digest);
-      if (!blob) return void response.writeHead(404).end();
-      response.writeHead(200, { 'Content-Length': blob.size });
-      if (request.method === 'HEAD') response.end();
-      else await pipeline(blob.content, response);
-    } catch (error) {
-      this.log.warn('could not serve a blob of the registry', { error: errorText(error) });
-      if (response.headersSent) response.destroy();
-      else response.writeHead(error instanceof RegistryError ? error.status : 500).end();
-    }
+export function blobHandlers(store: BlobStore): NodeHandlers {
+  const absent = () => Promise.reject(new NodeCallError(404, 'no such blob'));
+  function refuse(error: unknown): never {
+    throw error instanceof RegistryError ? new NodeCallError(error.status, error.message, error.code) : error;
   }
+  return {
+    'blobs.has': async ({ digest }) => (await store.sizeOf(digest).catch(refuse)) ?? absent(),
+    async 'blobs.read'({ digest }) {
+      const { size, content } = (await store.read(digest).catch(refuse)) ?? (await absent());
+      return { size: String(size), content };
+    },
+    'blobs.write': ({ digest, size = '0' }, { data }) =>
+      store.put(digest, { size: Number(size), content: data }).catch(refuse),
+  };
 }

@@ -95,8 +95,3 @@ export function callerOf(request: IncomingMessage): Caller {
   const user = certificateUser(request);
   return user ? { user: user.name, worker: workerOf(user), isAdministrator: user.groups.includes(MASTERS_GROUP) } : {};
 }
-
-export function isFromWorker(request: IncomingMessage): boolean {
-  const user = certificateUser(request);
-  return user !== undefined && workerOf(user) !== undefined;
-}

@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
-import { createServer, get, type IncomingMessage } from 'node:http';
-import { once } from 'node:events';
-import type { AddressInfo } from 'node:net';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ImageManager, type ImageRequest } from '../../../../src/node/images/image-manager.js';
-import { ImageServer, type ImageServerOptions } from '../../../../src/node/images/image-server.js';
+import { imageHandlers } from '../../../../src/node/images/image-server.js';
 import { HttpPeerImages, type PeerImages } from '../../../../src/node/images/peer-images.js';
 import { MAX_WAIT_MS } from '../../../../src/node/images/pull-slots.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import { RuntimeError } from '../../../../src/node/runtime/runtime.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { clientAt, PEER, portOf, serveMethods, workerNamed } from '../../../support/node-calls.js';
 
 function setup(options: { images?: string[]; registry?: string[]; peers?: PeerImages } = {}) {
   const clock = new ManualClock();
@@ -151,24 +149,16 @@ describe('images of peers', () => {
     image = 'docker.io/library/web:1',
     platform = 'linux/amd64',
     cannotBeSaved = false,
-    options: ImageServerOptions = {},
+    { allowed, isTrusted }: { allowed?: readonly string[] | undefined; isTrusted: boolean } = { isTrusted: true },
   ): Promise<void> {
     const peer = setup();
     Object.assign(peer.runtime.addImage(image), { platform, cannotBeSaved });
-    const server = new ImageServer(peer.runtime, silentLogger, options);
-    const http = createServer((request, response) => {
-      if (!server.handle(request, response)) response.writeHead(404).end();
-    });
-    http.listen(0, '127.0.0.1');
-    await once(http, 'listening');
-    const { port } = http.address() as AddressInfo;
-    const request = (name: string, path: string) =>
-      new Promise<IncomingMessage>((resolve, reject) => {
-        get({ host: '127.0.0.1', port: name === 'dead' ? 1 : port, path }, resolve).on('error', reject);
-      });
-    const client = { peers: () => ['dead', 'node-1'], request, platform: 'linux/amd64' };
+    const handlers = imageHandlers(peer.runtime, () => Promise.resolve(allowed));
+    const http = await serveMethods(handlers, () => (isTrusted ? PEER : workerNamed('w1')));
+    const calls = clientAt((name) => (name === 'dead' ? 1 : portOf(http)));
+    const client = { peers: () => ['dead', 'node-1'], calls, platform: 'linux/amd64' };
     try {
-      await test(new HttpPeerImages(client, { clock: new ManualClock(), random: seededRandom(1), log: silentLogger }));
+      await test(new HttpPeerImages(client, { random: seededRandom(1), log: silentLogger }));
     } finally {
       http.close();
       http.closeAllConnections();
@@ -203,7 +193,7 @@ describe('images of peers', () => {
         reference,
         'linux/amd64',
         false,
-        { allowed: () => Promise.resolve(allowed), isTrusted: () => isTrusted },
+        { allowed, isTrusted },
       ));
   }
 

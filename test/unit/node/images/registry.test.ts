@@ -3,8 +3,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { createServer, request, type IncomingMessage, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
@@ -23,9 +22,10 @@ import { Catalog } from '../../../../src/registry/blobs/catalog.js';
 import { BLOB_GRACE_MS, BlobKeeper } from '../../../../src/registry/blobs/keeper.js';
 import { rankHolders } from '../../../../src/registry/blobs/placement.js';
 import { localReader } from '../../../../src/registry/blobs/reader.js';
-import { SharedBlobs, type BlobPeers } from '../../../../src/registry/blobs/shared-blobs.js';
+import { blobHandlers, SharedBlobs } from '../../../../src/registry/blobs/shared-blobs.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { clientAt, portOf, serveMethods } from '../../../support/node-calls.js';
 
 const NAMES = ['a', 'b', 'c'];
 const describeText = (content: string): Descriptor => ({
@@ -50,33 +50,15 @@ describe("the cluster's registry", () => {
     for (const name of alive)
       await peer(name).keeper.sweep(new Map(referenced.map(({ digest, size }) => [digest, size])));
   };
-  const send: BlobPeers['request'] = async (name, method, path, body) => {
-    const { port } = peer(name).server.address() as AddressInfo;
-    const sent = request({
-      host: '127.0.0.1',
-      port,
-      method,
-      path,
-      agent: false,
-      headers: body ? { 'Content-Length': body.size } : {},
-    });
-    if (body) body.content.pipe(sent);
-    else sent.end();
-    return ((await once(sent, 'response')) as [IncomingMessage])[0];
-  };
+  const calls = clientAt((name) => portOf(peer(name).server));
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'skein-registry-'));
     [clock, alive, peers] = [new ManualClock(), NAMES, new Map()];
     for (const self of NAMES) {
       const store = new BlobStore(random, join(directory, self), 0);
-      const blobs = new SharedBlobs(
-        store,
-        { self, others: () => alive.filter((name) => name !== self), request: send },
-        log,
-      );
-      const server = createServer((incoming, outgoing) => void blobs.serve(incoming, outgoing));
-      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const blobs = new SharedBlobs(store, { self, others: () => alive.filter((name) => name !== self), calls }, log);
+      const server = await serveMethods(blobHandlers(store));
       peers.set(self, { store, blobs, server, keeper: new BlobKeeper({ clock, log, self, store, blobs }) });
     }
   });
