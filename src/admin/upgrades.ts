@@ -2,8 +2,6 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
-import { request as httpsRequest, type RequestOptions } from 'node:https';
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -11,18 +9,16 @@ import { badRequest, conflict, tooLarge } from '../api/errors.js';
 import { systemCommand, type Command } from '../host/command.js';
 import { HOME } from '../installation/layout.js';
 import { stageArchive, switchTo, upgradeState, type UpgradeState } from '../installation/upgrade.js';
+import { NodeCallError, type NodeCalls, type NodeHandlers } from '../client/node-calls/calls.js';
+import { errorText } from '../base/log.js';
 
 export const MAX_ARCHIVE_BYTES = 256 * 2 ** 20;
-const IDLE_MS = 60_000;
 const HASH = /^[0-9a-f]{64}$/;
-/** Beside the images, on the port that only peers and administrators may use. */
-export const ARCHIVE_PATH = '/skein/archives/';
 
 const archivePath = (hash: string) => join(HOME, 'archives', `${hash}.tar.gz`);
 
 export interface UpgradesDeps {
-  /** How to ask a peer's kubelet. */
-  readonly serverOf: (name: string) => RequestOptions | undefined;
+  readonly calls: NodeCalls;
   readonly command?: Command;
 }
 
@@ -93,27 +89,20 @@ export class Upgrades {
     await rename(`${file}.part`, file);
   }
 
-  private fetch(peer: string, hash: string): Promise<IncomingMessage> {
-    const server = this.deps.serverOf(peer);
-    if (server === undefined) throw badRequest(`there is no peer ${peer} to fetch the archive from`);
-    return new Promise((resolve, reject) => {
-      const request = httpsRequest({ ...server, path: ARCHIVE_PATH + hash, timeout: IDLE_MS }, (response) => {
-        if (response.statusCode === 200) return resolve(response);
-        response.resume();
-        reject(badRequest(`the peer ${peer} does not have the archive any more`));
-      });
-      request.once('timeout', () => request.destroy(new Error('no answer in time')));
-      request.once('error', ({ message }) => reject(badRequest(`cannot fetch the archive from ${peer}: ${message}`)));
-      request.end();
-    });
+  private async fetch(peer: string, sha256: string): Promise<Readable> {
+    try {
+      return (await this.deps.calls.call(peer, 'releases.read', { sha256 })).content;
+    } catch (error) {
+      if (error instanceof NodeCallError) throw badRequest(`the peer ${peer} does not have the archive any more`);
+      throw badRequest(`cannot fetch the archive from ${peer}: ${errorText(error)}`);
+    }
   }
 }
 
-/** Gives another peer the archive that this one has. False for other paths. */
-export function serveArchive(request: IncomingMessage, response: ServerResponse): boolean {
-  if (!request.url?.startsWith(ARCHIVE_PATH)) return false;
-  const hash = request.url.slice(ARCHIVE_PATH.length);
-  if (!HASH.test(hash) || !existsSync(archivePath(hash))) response.writeHead(404).end();
-  else pipeline(createReadStream(archivePath(hash)), response).catch(() => response.destroy());
-  return true;
-}
+/** Gives other nodes the archive that this one has. */
+export const releaseHandlers: NodeHandlers = {
+  'releases.read': ({ sha256 }) =>
+    existsSync(archivePath(sha256))
+      ? Promise.resolve({ content: createReadStream(archivePath(sha256)) })
+      : Promise.reject(new NodeCallError(404, 'no such archive')),
+};

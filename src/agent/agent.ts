@@ -273,7 +273,7 @@ async function assemble(
     isCurrent,
     registeredPeers: () => registeredNames(replica.registry, mesh.transport),
     registry: images,
-    handlers: [images.blobHandlers, backups.handlers],
+    handlers: { ...images.blobHandlers, ...backups.handlers },
     access: api,
   };
   const node = new NodeNameClaim(

@@ -381,7 +381,7 @@ function createExtension(
     logs,
     links: links((first) => joins.addresses(first)),
     conflicts: { registry: history.registry, conflicts: () => replica.conflicts, fresh: () => history.fresh() },
-    upgrades: new Upgrades({ serverOf: (name) => sites.servers.kubelet(name) }),
+    upgrades: new Upgrades({ calls: sites.servers.calls }),
     network: (test) => sites.reports.collect(test),
     forwarder: new PeerForwarder({
       clock,

@@ -9,11 +9,10 @@ import { buildInfo } from '../admin/cluster-metrics.js';
 import { type NodeDeps } from './kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
 import { callerOf, kubeletAuthorization } from '../security/authz/kubelet-access.js';
-import { serveArchive } from '../admin/upgrades.js';
+import { releaseHandlers } from '../admin/upgrades.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
 import type { NodeSettings } from './node-settings.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { NodeVolumes } from './volumes.js';
 import { machineSpec } from '../node/kubelet/server/machine-spec.js';
@@ -28,7 +27,7 @@ export interface KubeletServerParts {
   readonly images: Pick<ImageManager, 'allowed'>;
   readonly facts: Omit<MachineFacts, 'pressure'>;
   readonly volumeUse: NodeVolumes['use'];
-  readonly handlers: readonly (ExtraHandler | NodeHandlers)[];
+  readonly handlers: NodeHandlers;
 }
 
 function isPodAddress({ clusterCidr, ipv6 }: NodeSettings, text: string): boolean {
@@ -74,11 +73,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },
       renewals: settings.certificates,
       authorize: kubeletAuthorization(settings.access, nodeName),
-      extra: [
-        serveArchive,
-        ...parts.handlers.map((one) => (typeof one === 'function' ? one : methodServer({ ...deps, callerOf }, one))),
-        methodServer({ ...deps, callerOf }, images),
-      ],
+      extra: [methodServer({ ...deps, callerOf }, { ...releaseHandlers, ...images, ...parts.handlers })],
     },
   );
 }

@@ -8,7 +8,6 @@ import { type KubeletAccess } from '../security/authz/kubelet-access.js';
 import type { MachineAddress } from '../host/machine-address.js';
 import type { Sites } from './sites.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 
 export interface NodeSettings {
@@ -31,8 +30,8 @@ export interface NodeSettings {
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
   readonly registry: { readonly images: ClusterImages };
-  /** More paths for the kubelet's server. */
-  readonly handlers: readonly (ExtraHandler | NodeHandlers)[];
+  /** More methods for the kubelet's server. */
+  readonly handlers: NodeHandlers;
   readonly isWorker?: true;
   /** Who a caller of the kubelet is, and what it may. */
   readonly access: KubeletAccess;

@@ -46,7 +46,8 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const { network, ruleEvents, dns, proxy } = networking;
   const engine = measuredRuntime(await createRuntime(deps, config, nodeName, network), deps);
   const policies =
-    network && createPolicies({ ...deps, ...settings, nodes, network, servers, runtime: engine }, nodeName);
+    network &&
+    createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
   const hasPods = (namespace: string): boolean =>
     kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
   // Inside: the permit is checked after all waiting for policies.
@@ -68,13 +69,13 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const prefetch = lazyHandlers('linkedImages', async () =>
     (await import('../federation/images/node-pulls.js')).pullHandlers(images),
   );
-  const handlers = [
-    volumes.handlers,
+  const handlers = {
+    ...volumes.handlers,
     ...settings.handlers,
-    ...(policies ? [policies.handler] : []),
-    podLogs.handler,
-    prefetch,
-  ];
+    ...policies?.handlers,
+    ...podLogs.handlers,
+    ...prefetch,
+  };
   const server = createKubeletServer(
     deps,
     { kubelet, runtime, images, facts, volumeUse: volumes.use, handlers },

@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
 import type { Pod } from '../api/types/core-v1.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import { LogFeed } from '../node/logs/log-feed.js';
-import { podLogsHandler } from '../node/logs/logs-server.js';
+import { podLogsHandlers } from '../node/logs/logs-server.js';
 import { PodLogs } from '../node/logs/pod-logs.js';
 import type { Runtime } from '../node/runtime/runtime.js';
+import type { NodeHandlers } from '../client/node-calls/calls.js';
 import type { AgentConfig } from './config.js';
 import { DEFAULT_DATA_DIR } from './config-values.js';
 
@@ -20,7 +20,7 @@ export function createPodLogs(
   config: AgentConfig,
   nodeName: string,
   findPod: (namespace: string, name: string) => Pod | undefined,
-): { readonly service: PodLogs; readonly handler: ExtraHandler } {
+): { readonly service: PodLogs; readonly handlers: NodeHandlers } {
   const folder = logDirectoryOf(config);
   const feed = new LogFeed();
   const service = new PodLogs(
@@ -33,5 +33,5 @@ export function createPodLogs(
       keepBytes: config.pastLogMegabytes * 1024 * 1024,
     },
   );
-  return { service, handler: podLogsHandler(folder, feed) };
+  return { service, handlers: podLogsHandlers(folder, feed) };
 }

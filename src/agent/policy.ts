@@ -1,29 +1,24 @@
 /** NetworkPolicies on this machine: the enforcer put together, and the runtime that lets no container start ahead of its pod's policies. */
-import type { IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { launchedCommand } from '../host/launcher.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Informer } from '../client/informer.js';
-import type { ExtraHandler } from '../node/kubelet/server/kubelet-server.js';
 import { KernelEvents } from '../node/network/kernel-events.js';
-import { announce, announcementHandler, type AddressAnnouncement, type Post } from '../node/policy/announcements.js';
+import { announce, announcementHandlers } from '../node/policy/announcements.js';
 import { PolicyEnforcer, type PodName, type PolicyEnforcerDeps } from '../node/policy/enforcer.js';
 import { TABLE_EVENTS } from '../node/policy/nftables.js';
 import { PacketFilter, PacketFilterUnusableError } from '../node/policy/packet-filter.js';
 import { overriding } from '../node/runtime/overriding.js';
 import type { PodIdentity, Runtime, Sandbox } from '../node/runtime/runtime.js';
-import type { NodeServers } from '../cluster/network/node-servers.js';
 import { nodeReference } from './eviction.js';
 import type { NodeDeps } from './kubelet.js';
 import { isReady } from '../api/readiness.js';
-import { isInPodRange, workerOf } from '../api/workers/nodes.js';
-import { certificateUser } from '../security/authz/kubelet-access.js';
+import type { NodeCalls, NodeHandlers } from '../client/node-calls/calls.js';
 
 export interface NodePolicies {
   readonly enforcer: PolicyEnforcer;
   /** What other nodes say of their new pods. */
-  readonly handler: ExtraHandler;
+  readonly handlers: NodeHandlers;
   /** Resolves when a pod may start: here its policies are in place, and where its peers run it is known. */
   ready(pod: PodName, addresses: readonly string[]): Promise<void>;
 }
@@ -32,11 +27,9 @@ export interface PolicyParts extends NodeDeps, Pick<PolicyEnforcerDeps, 'isCurre
   readonly nodes: Informer<Node>;
   readonly runtime: Pick<Runtime, 'list'>;
   readonly network: { readonly ready: boolean };
-  readonly servers: Pick<NodeServers, 'kubelet'>;
+  readonly calls: NodeCalls;
 }
 
-/** Longest wait for the nodes of a new pod's peers. */
-const ANNOUNCEMENT_TIMEOUT_MS = 1_000;
 /** Where more are concerned, the others learn of the pod from the API: a rollout must not become a storm. */
 const MAX_ANNOUNCEMENTS = 100;
 
@@ -53,21 +46,13 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
     { nodeName },
   );
   const isNodeReady = (name: string) => isReady(deps.nodes.get('', name));
-  /** A worker speaks only for its own pods, and only of addresses in its own range. */
-  const isBelieved = (request: IncomingMessage, { pod, addresses }: AddressAnnouncement) => {
-    const user = certificateUser(request);
-    const worker = user && workerOf(user);
-    if (!worker) return user !== undefined;
-    const node = deps.nodes.get('', worker.name);
-    return enforcer.nodeOf(pod) === worker.name && addresses.every((address) => isInPodRange(node, address));
-  };
   return {
     enforcer,
-    handler: announcementHandler((pod, addresses) => enforcer.ready(pod, addresses), isBelieved),
+    handlers: announcementHandlers(enforcer, deps.nodes),
     async ready(pod, addresses) {
       await enforcer.ready(pod, addresses);
       const nodes = [...enforcer.affected(pod)].filter(isNodeReady).slice(0, MAX_ANNOUNCEMENTS);
-      await announce({ post: postTo(deps), log: deps.log }, nodes, { pod, addresses });
+      await announce(deps, nodes, { pod, addresses });
     },
   };
 }
@@ -80,31 +65,6 @@ export async function removePolicies(): Promise<void> {
     // Without nft there is nothing to take away.
     if (!(error instanceof PacketFilterUnusableError)) throw error;
   }
-}
-
-function postTo({ servers }: PolicyParts): Post {
-  return (name, path, body) => {
-    const server = servers.kubelet(name);
-    if (!server) return Promise.reject(new Error(`no address is known for node ${name}`));
-    return new Promise((resolve, reject) => {
-      const signal = AbortSignal.timeout(ANNOUNCEMENT_TIMEOUT_MS);
-      const sent = httpsRequest(
-        {
-          ...server,
-          path,
-          method: 'POST',
-          signal,
-          headers: { 'Content-Length': Buffer.byteLength(body) },
-        },
-        (response) => {
-          response.resume();
-          resolve(response.statusCode ?? 0);
-        },
-      );
-      sent.once('error', reject);
-      sent.end(body);
-    });
-  };
 }
 
 /**

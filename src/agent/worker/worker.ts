@@ -113,7 +113,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
   const registry = createWorkerImages(deps, config, () => link.client('streams').connection);
   const ipv6 = new ClusterIpv6Setting(deps, { prefix: undefined, clusterId });
   const admin = createWorkerAdmin({
-    upgrades: new Upgrades({ serverOf: (name) => network.sites.servers.kubelet(name) }),
+    upgrades: new Upgrades({ calls: network.sites.servers.calls }),
     async promote(token) {
       if (!isPeerToken(token)) throw badRequest('this is not a join token for a peer');
       await preparePromotion(dataDir, token);
@@ -133,7 +133,7 @@ export async function runWorker(config: AgentConfig, { signal, onProgress, onRea
     certificates: session.credentials,
     isCurrent: () => !mirror.isCatchingUp,
     registry,
-    handlers: [admin.handler],
+    handlers: admin.handlers,
     access: delegatedAccess(client),
     isWorker: true,
   });

@@ -1,81 +1,39 @@
-/**
- * New addresses travel ahead of the pods that have them. Policies that let a pod through are enforced where its peers run; those nodes
- * would learn its address from the API, often after its first packet, and a short job would see its first connection refused. So its own
- * node tells them, and lets its containers start when they have answered, or after a short while.
- */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isInPodRange } from '../../api/workers/nodes.js';
+import type { Node } from '../../api/types/core-v1.js';
 import { errorText, type Logger } from '../../base/log.js';
-import type { PodName } from './enforcer.js';
-
-export const ANNOUNCEMENT_PATH = '/skein/policy/pods';
-
-export interface AddressAnnouncement {
-  readonly pod: PodName;
-  readonly addresses: readonly string[];
-}
-
-/** One POST to another node's server; its status. Rejects when there is no answer in time. */
-export type Post = (node: string, path: string, body: string) => Promise<number>;
+import type { Lister } from '../../client/informer.js';
+import { NodeCallError, type NodeCalls, type NodeHandlers, type ParametersOf } from '../../client/node-calls/calls.js';
+import type { PolicyEnforcer } from './enforcer.js';
 
 /** Resolves when all have answered or failed: a node out of reach keeps no pod from starting. */
 export async function announce(
-  { post, log }: { readonly post: Post; readonly log: Logger },
-  nodes: Iterable<string>,
-  announcement: AddressAnnouncement,
+  { calls, log }: { readonly calls: NodeCalls; readonly log: Logger },
+  nodes: readonly string[],
+  announcement: ParametersOf<'policy.announce'>,
 ): Promise<void> {
-  const body = JSON.stringify(announcement);
+  const pod = `${announcement.pod.namespace}/${announcement.pod.name}`;
   await Promise.all(
-    [...nodes].map(async (node) => {
-      try {
-        const status = await post(node, ANNOUNCEMENT_PATH, body);
-        if (status !== 204) throw new Error(`it answers ${status}`);
-      } catch (error) {
-        const { namespace, name } = announcement.pod;
-        log.info('cannot announce a new pod to a node', { node, pod: `${namespace}/${name}`, error: errorText(error) });
-      }
-    }),
+    nodes.map((node) =>
+      calls.call(node, 'policy.announce', announcement).catch((error: unknown) => {
+        log.info('cannot announce a new pod to a node', { node, pod, error: errorText(error) });
+      }),
+    ),
   );
 }
 
-const MAX_BODY_BYTES = 4096;
-
-/** The other side: answers once the pod is in this node's packet filter. */
-export function announcementHandler(
-  ready: (pod: PodName, addresses: readonly string[]) => Promise<void>,
-  isBelieved: (request: IncomingMessage, announcement: AddressAnnouncement) => boolean = () => true,
-) {
-  return (request: IncomingMessage, response: ServerResponse): boolean => {
-    if (request.url !== ANNOUNCEMENT_PATH || request.method !== 'POST') return false;
-    const answer = (status: number, text = '') => void response.writeHead(status).end(text);
-    read(request)
-      .then((text) => {
-        const announcement = decode(text);
-        if (!announcement) return answer(400, 'not an announcement of a pod');
-        if (!isBelieved(request, announcement)) return answer(403, 'not a pod and addresses of the calling node');
-        return ready(announcement.pod, announcement.addresses).then(() => answer(204));
-      })
-      .catch((error: unknown) => answer(503, errorText(error)));
-    return true;
-  };
-}
-
-async function read(request: IncomingMessage): Promise<string> {
-  let text = '';
-  request.setEncoding('utf8');
-  for await (const chunk of request as AsyncIterable<string>) {
-    text += chunk;
-    if (text.length > MAX_BODY_BYTES) throw new Error('the announcement is too long');
-  }
-  return text;
-}
-
-function decode(text: string): AddressAnnouncement | undefined {
-  const isText = (value: unknown) => typeof value === 'string';
-  try {
-    const { pod, addresses } = JSON.parse(text) as Partial<AddressAnnouncement>;
-    const named = pod && isText(pod.namespace) && isText(pod.name) && isText(pod.uid);
-    return named && Array.isArray(addresses) && addresses.every(isText) ? { pod, addresses } : undefined;
-  } catch {
-    return undefined;
-  }
-}
+/** A worker speaks only for its own pods, and only of addresses in its own range. */
+export const announcementHandlers = (
+  enforcer: Pick<PolicyEnforcer, 'ready' | 'nodeOf'>,
+  nodes: Lister<Node>,
+): NodeHandlers => ({
+  async 'policy.announce'({ pod, addresses }, { caller: { user, worker } }) {
+    const isBelieved = worker
+      ? enforcer.nodeOf(pod) === worker.name &&
+        addresses.every((address) => isInPodRange(nodes.get('', worker.name), address))
+      : user !== undefined;
+    if (!isBelieved) throw new NodeCallError(403, 'not a pod and addresses of the calling node');
+    await enforcer.ready(pod, addresses).catch((error: unknown) => {
+      throw new NodeCallError(503, errorText(error));
+    });
+  },
+});

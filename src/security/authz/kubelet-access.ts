@@ -84,14 +84,11 @@ export function kubeletAuthorization({ authenticator, authorizer }: KubeletAcces
   };
 }
 
-/** The user of the connection's client certificate. */
-export function certificateUser(request: IncomingMessage): UserInfo | undefined {
+/** Who the connection's client certificate names. */
+export function callerOf(request: IncomingMessage): Caller {
   const socket = request.socket as TLSSocket;
   const subject = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;
-  return subject?.commonName ? { name: subject.commonName, groups: subject.organizations } : undefined;
-}
-
-export function callerOf(request: IncomingMessage): Caller {
-  const user = certificateUser(request);
-  return user ? { user: user.name, worker: workerOf(user), isAdministrator: user.groups.includes(MASTERS_GROUP) } : {};
+  if (!subject?.commonName) return {};
+  const { commonName: name, organizations: groups } = subject;
+  return { user: name, worker: workerOf({ name, groups }), isAdministrator: groups.includes(MASTERS_GROUP) };
 }
