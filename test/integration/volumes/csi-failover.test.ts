@@ -27,6 +27,7 @@ import { waitsForFiles } from '../../contract/volumes/file-work.js';
 import { intercepted } from '../../contract/volumes/intercepted-client.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
 import { harness } from '../../unit/control/controllers/harness.js';
+import { clientAt } from '../../support/node-calls.js';
 import { TestDriver } from './csi-driver.js';
 
 const DRIVER = 'csi.example.org';
@@ -81,9 +82,9 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
       cutOff === nodeName ? Promise.reject(new Error('no majority')) : write(),
     );
     const agent = harness(1, client, h.clock);
-    const servers = { kubelet: () => assert.fail('nothing goes from node to node') };
+    const calls = clientAt(() => assert.fail('nothing goes from node to node'));
     const { claims, services } = createNodeVolumes(
-      { ...agent, nodes: agent.informers.of(NODES), servers, registeredPeers: () => undefined },
+      { ...agent, nodes: agent.informers.of(NODES), calls, registeredPeers: () => undefined },
       { nodeName, dataDir, kubeletDir, volumeGigabytes: 0, volumeTrashDays: 7 },
     );
     cleanUps.push(

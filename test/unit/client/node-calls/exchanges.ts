@@ -1,0 +1,214 @@
+/**
+ * One exchange for each node method, as the clients and servers of release 400d1ee9 make it. Agents of that release run beside newer ones
+ * during an upgrade, so these requests and responses must never change. That release lacks the trash, and ignores `orOutdated` and the
+ * headers of archives.
+ */
+import type { MethodName } from '../../../../src/api/node-calls/methods.js';
+import type { ParametersOf } from '../../../../src/client/node-calls/calls.js';
+
+export interface Message {
+  /** Only the headers that the other end reads. */
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+export interface Exchange<Name extends MethodName = MethodName> {
+  readonly parameters: ParametersOf<Name>;
+  readonly data?: string;
+  readonly request: Message & { readonly line: string };
+  readonly response: Message & { readonly status: number };
+  /** A stream stands here as the text of its `content`. */
+  readonly result: unknown;
+}
+
+const SHA256 = 'ab'.repeat(32);
+const DIGEST = `sha256:${SHA256}`;
+const CLAIM = { namespace: 'shop', claim: 'db' };
+const TERM = { 'skein-volume-term': '7' };
+
+const streams = (body: string) => ({ response: { status: 200, body }, result: { content: body } });
+const answers = (body: string) => ({ response: { status: 200, body }, result: JSON.parse(body) as unknown });
+const succeeds = (status: number) => ({ response: { status }, result: {} });
+const framed = (path: string, json: string, data = '') => ({
+  line: `POST /skein/v1/${path}`,
+  headers: { 'skein-parameters-length': String(Buffer.byteLength(json)) },
+  body: json + data,
+});
+
+export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
+  'kubelet.health': { parameters: {}, request: { line: 'GET /healthz' }, ...succeeds(200) },
+  'volumes.list': {
+    parameters: { volume: 'data' },
+    request: { line: 'GET /skein/v1/volumes/data' },
+    ...answers('["3.16"]'),
+  },
+  'volumes.read': {
+    parameters: { volume: 'data', number: '3.16' },
+    request: { line: 'GET /skein/v1/volumes/data/3.16' },
+    ...streams('snapshot'),
+  },
+  'volumes.clone': {
+    parameters: { volume: 'data', as: 'clone-new' },
+    request: { line: 'GET /skein/v1/volumes/data/as/clone-new' },
+    ...streams('snapshot'),
+  },
+  'volumes.receive': {
+    parameters: { volume: 'data', number: '3.17' },
+    data: 'snapshot',
+    request: { line: 'PUT /skein/v1/volumes/data/3.17', body: 'snapshot' },
+    ...succeeds(204),
+  },
+  'nfs.prepare': {
+    parameters: { volume: 'data' },
+    request: { line: 'POST /skein/v1/nfs/data' },
+    response: { status: 200, headers: TERM },
+    result: { term: '7' },
+  },
+  'nfs.connect': {
+    parameters: { volume: 'data' },
+    data: 'call',
+    request: { line: 'POST /skein/v1/nfs/data/connection', body: 'call' },
+    response: { status: 200, headers: TERM, body: 'reply' },
+    result: { term: '7', content: 'reply' },
+  },
+  'images.status': {
+    parameters: { ref: 'docker.io/library/nginx:latest', platform: 'linux/amd64' },
+    request: { line: 'GET /skein/images?ref=docker.io%2Flibrary%2Fnginx%3Alatest&platform=linux%2Famd64' },
+    ...answers('{"id":"sha256:1","sizeBytes":5,"allowed":["f"]}'),
+  },
+  'images.save': {
+    parameters: { ref: 'nginx:latest' },
+    request: { line: 'GET /skein/images/blob?ref=nginx%3Alatest' },
+    ...streams('archive'),
+  },
+  'releases.read': {
+    parameters: { sha256: SHA256 },
+    request: { line: `GET /skein/archives/${SHA256}` },
+    ...streams('archive'),
+  },
+  'policy.announce': {
+    parameters: { pod: { uid: 'u', namespace: 'shop', name: 'web' }, addresses: ['10.244.1.2'] },
+    request: {
+      line: 'POST /skein/policy/pods',
+      body: '{"pod":{"uid":"u","namespace":"shop","name":"web"},"addresses":["10.244.1.2"]}',
+    },
+    ...succeeds(204),
+  },
+  'blobs.has': {
+    parameters: { digest: DIGEST },
+    request: { line: `HEAD /skein/registry/blobs/${DIGEST}` },
+    ...succeeds(200),
+  },
+  'blobs.read': {
+    parameters: { digest: DIGEST },
+    request: { line: `GET /skein/registry/blobs/${DIGEST}` },
+    response: { status: 200, headers: { 'content-length': '5' }, body: 'layer' },
+    result: { size: '5', content: 'layer' },
+  },
+  'blobs.write': {
+    parameters: { digest: DIGEST, size: '5' },
+    data: 'layer',
+    request: { line: `PUT /skein/registry/blobs/${DIGEST}`, headers: { 'content-length': '5' }, body: 'layer' },
+    ...succeeds(201),
+  },
+  'archives.save': {
+    parameters: { volume: 'data', orOutdated: 'true' },
+    request: { line: 'GET /skein/v1/volume-archives/data', headers: { 'skein-outdated-copy': 'true' } },
+    ...streams('tar'),
+  },
+  'archives.load': {
+    parameters: { volume: '_trial', archiveBytes: '3', volumeBytes: '1024', isDirectory: 'false' },
+    data: 'tar',
+    request: {
+      line: 'PUT /skein/v1/volume-archives/_trial',
+      headers: { 'skein-archive-bytes': '3', 'skein-volume-bytes': '1024', 'skein-directory': 'false' },
+      body: 'tar',
+    },
+    response: { status: 204, headers: { warning: '299 - "a note"' } },
+    result: { warning: '299 - "a note"' },
+  },
+  'backups.save': {
+    parameters: { id: 'b1', schedule: 'daily', ...CLAIM, volume: 'data', orOutdated: false },
+    request: {
+      line: 'POST /skein/v1/volume-backups',
+      body: '{"id":"b1","schedule":"daily","namespace":"shop","claim":"db","volume":"data","orOutdated":false}',
+    },
+    ...answers('{"error":"restic is not installed","unable":true}'),
+  },
+  'linkedVolumes.list': {
+    parameters: CLAIM,
+    request: framed('linked-volumes/list', '{"namespace":"shop","claim":"db"}'),
+    ...answers('[{"id":"a","ageMs":1.5}]'),
+  },
+  'linkedVolumes.take': {
+    parameters: { ...CLAIM, volume: 'data', id: 'b', have: ['a'], isFinal: false },
+    request: framed(
+      'linked-volumes/take',
+      '{"namespace":"shop","claim":"db","volume":"data","id":"b","have":["a"],"isFinal":false}',
+    ),
+    ...answers('{"id":"b","base":"a"}'),
+  },
+  'linkedVolumes.send': {
+    parameters: { ...CLAIM, id: 'b', base: 'a' },
+    request: framed('linked-volumes/send', '{"namespace":"shop","claim":"db","id":"b","base":"a"}'),
+    ...streams('snapshot'),
+  },
+  'linkedVolumes.receive': {
+    parameters: { ...CLAIM, id: 'b', bytes: 1024, ageMs: 2 },
+    data: 'snapshot',
+    request: framed(
+      'linked-volumes/receive',
+      '{"namespace":"shop","claim":"db","id":"b","bytes":1024,"ageMs":2}',
+      'snapshot',
+    ),
+    ...answers('null'),
+  },
+  'linkedVolumes.confirm': {
+    parameters: { ...CLAIM, id: 'b', ageMs: 2 },
+    request: framed('linked-volumes/confirm', '{"namespace":"shop","claim":"db","id":"b","ageMs":2}'),
+    ...answers('null'),
+  },
+  'linkedVolumes.restore': {
+    parameters: { ...CLAIM, volume: 'data', bytes: 1024 },
+    request: framed('linked-volumes/restore', '{"namespace":"shop","claim":"db","volume":"data","bytes":1024}'),
+    ...answers('null'),
+  },
+  'linkedVolumes.retain': {
+    parameters: { namespace: 'shop', claims: ['db'] },
+    request: framed('linked-volumes/retain', '{"namespace":"shop","claims":["db"]}'),
+    ...answers('null'),
+  },
+  'linkedImages.pull': {
+    parameters: { namespace: 'shop', reference: 'web:1', pullSecrets: ['é'] },
+    request: framed('linked-images/pull', '{"namespace":"shop","reference":"web:1","pullSecrets":["é"]}'),
+    ...answers('null'),
+  },
+  'trash.list': { parameters: {}, request: { line: 'GET /skein/v1/volume-trash' }, ...answers('{"items":[]}') },
+  'trash.restore': {
+    parameters: { id: 'data-1', ...CLAIM },
+    request: { line: 'POST /skein/v1/volume-trash/data-1?namespace=shop&claim=db' },
+    ...answers('{"id":"data-1"}'),
+  },
+  'trash.purge': {
+    parameters: { id: 'data-1' },
+    request: { line: 'DELETE /skein/v1/volume-trash/data-1' },
+    ...answers('{"id":"data-1"}'),
+  },
+  'logs.read': {
+    parameters: { namespace: 'shop', labelSelector: 'app=web', tailLines: '10', follow: 'true' },
+    request: { line: 'GET /podLogs?namespace=shop&labelSelector=app%3Dweb&tailLines=10&follow=true' },
+    ...streams('a line\n'),
+  },
+  'worker.upgradeState': { parameters: {}, request: { line: 'GET /skein/v1/upgrade' }, ...answers('{"build":"b"}') },
+  'worker.upgrade': {
+    parameters: { sha256: SHA256, from: 'n1' },
+    request: { line: `POST /skein/v1/upgrade?sha256=${SHA256}&from=n1` },
+    ...answers('{"build":"b"}'),
+  },
+  'worker.promote': {
+    parameters: {},
+    data: 'token',
+    request: { line: 'POST /skein/v1/role', body: 'token' },
+    ...answers('{"role":"peer"}'),
+  },
+};
