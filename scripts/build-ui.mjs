@@ -46,12 +46,14 @@ export async function buildUi(folder) {
   for (const { path, contents } of outputFiles) put(basename(path), Buffer.from(contents));
 
   const outputs = new Map(Object.entries(metafile.outputs).map(([path, output]) => [basename(path), output]));
-  const [script, entry] = [...outputs].find(([, { entryPoint }]) => entryPoint === 'src/ui/main.tsx');
+  const [script, entry] = [...outputs].find(([, { entryPoint }]) => entryPoint === 'src/ui/main.tsx') ?? [];
+  if (!script || !entry?.cssBundle) throw new Error('esbuild wrote no script or no style sheet for the dashboard');
   const style = basename(entry.cssBundle);
   /** What the entry loads at once. */
   const first = new Set([script]);
   for (const name of first) {
-    for (const { path, kind } of outputs.get(name).imports) if (kind === 'import-statement') first.add(basename(path));
+    for (const { path, kind } of outputs.get(name)?.imports ?? [])
+      if (kind === 'import-statement') first.add(basename(path));
   }
   const preloads = [...first].slice(1).map((name) => `<link rel="modulepreload" href="${name}">`);
   const page = readFileSync(join(root, 'src/ui/index.html'), 'utf8')

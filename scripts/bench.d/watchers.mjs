@@ -77,7 +77,7 @@ function watchOn() {
     open(
       'http/1.1',
       (bytes) => {
-        resolve();
+        resolve(undefined);
         read(bytes);
       },
       (socket) => socket.write(`GET ${query} HTTP/1.1\r\nHost: kubernetes\r\n\r\n`),
@@ -135,7 +135,7 @@ function watchesOn(watches) {
       else {
         readers.set(stream, timeReader());
         readers.get(stream)(payload);
-        if (--missing === 0) resolve();
+        if (--missing === 0) resolve(undefined);
       }
       const bytes = (unread.get(stream) ?? 0) + payload.length;
       if (bytes >= REFRESH_BYTES) credit(stream, bytes);
@@ -173,7 +173,7 @@ function watchesOn(watches) {
 
 if (perConnection === 1) for (let i = 0; i < count; i++) await watchOn();
 else for (let i = 0; i < count; i += perConnection) await watchesOn(Math.min(perConnection, count - i));
-process.send('ready');
+process.send?.('ready');
 // After the warm-up.
 await once(process, 'message');
 took.fill(0);
@@ -182,4 +182,4 @@ await once(process, 'message');
 const last = [...writes]
   .filter(([, { watchers }]) => watchers === count)
   .map(([timeMs, { lastMs }]) => [timeMs, lastMs]);
-process.send({ took, last }, () => process.exit(0));
+process.send?.({ took, last }, () => process.exit(0));

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 
-const files = readdirSync('src', { recursive: true })
+const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((file) => /\.tsx?$/.test(file))
   .map((file) => `src/${file}`);
 const byModule = new Map(files.map((file) => [file.replace(/\.tsx?$/, '.js'), file]));

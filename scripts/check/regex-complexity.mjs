@@ -25,6 +25,7 @@ const isNewline = (char) => '\n\r\u2028\u2029'.includes(char);
 const isWord = (char) => /\w/.test(char);
 
 /** A fragment: the states it is entered and left by, and the guards under which it matches the empty string. */
+/** @type {{ first: any[], last: any[], empty: any }} */
 const EMPTY = { first: [], last: [], empty: [always] };
 const either = (parts) => ({
   first: parts.flatMap(({ first }) => first),
@@ -153,6 +154,7 @@ function finds(starts, successors, isGoal) {
 export function complexityOf(regex) {
   const literal = parseRegExpLiteral(regex);
   const { states } = new Automaton(literal);
+  /** @type {Map<any, any>} */
   const reach = new Map(states.map((state) => [state, reachableFrom(state)]));
   const loops = states.filter((state) => reach.get(state).has(state));
   const failing = loops.filter(({ accepts }) => !accepts);
@@ -175,6 +177,7 @@ export function complexityOf(regex) {
       ([a, b, diverged]) => diverged && a === p && b === p,
     );
   // The states of a cycle that cannot succeed midway reach each other, so the first one stands for all of them.
+  /** @type {Map<any, any>} */
   const cycles = new Map(loops.map((p) => [p, loops.filter((q) => reach.get(p).has(q) && reach.get(q).has(p))]));
   const representative = (p) => (cycles.get(p).some(({ accepts }) => accepts) ? p : cycles.get(p)[0]);
   if (failing.some((p) => representative(p) === p && hasTwoLoops(p))) return 'exponential';

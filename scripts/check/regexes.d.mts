@@ -1,1 +1,2 @@
 export function regexProblems(source: string): { line: number; text: string; problem: string }[];
+export function checkRegexes(files: readonly string[]): string[];

@@ -5,7 +5,7 @@
  */
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, extname } from 'node:path';
+import { dirname } from 'node:path';
 import { parse, tokTypes } from 'acorn';
 import { transformSync } from 'esbuild';
 import { complexityOf } from './regex-complexity.mjs';
@@ -49,19 +49,23 @@ function constantOf(node, constants) {
 
 const ADVICE = 'anchor it, make its repetitions exclude each other, or use string methods';
 
-/** What is wrong with the regular expressions of one source text, as `{ line, text, problem }`. */
+/**
+ * What is wrong with the regular expressions of one source text, as `{ line, text, problem }`.
+ * @param {string} source
+ * @param {import('esbuild').Loader} loader
+ */
 export function regexProblems(source, loader = 'ts') {
   if (!MAY_HAVE_PATTERN.test(source)) return [];
   const { code } = transformSync(source, { loader, charset: 'utf8', tsconfigRaw: {} });
   const literals = [];
-  const onToken = ({ type, value, start, end }) =>
-    type === tokTypes.regexp && literals.push({ regex: value, start, end });
+  const onToken = (token) =>
+    token.type === tokTypes.regexp && literals.push({ regex: token.value, start: token.start, end: token.end });
   const program = parse(code, { ecmaVersion: 'latest', sourceType: 'module', onToken });
   const constants = new Map(
     program.body
-      .map((statement) => statement.declaration ?? statement)
-      .flatMap(({ kind, declarations }) => (kind === 'const' ? declarations : []))
-      .map(({ id, init }) => [id.name, init]),
+      .map((statement) => (statement.type === 'ExportNamedDeclaration' ? statement.declaration : statement))
+      .flatMap((node) => (node?.type === 'VariableDeclaration' && node.kind === 'const' ? node.declarations : []))
+      .flatMap(({ id, init }) => (id.type === 'Identifier' ? [[id.name, init]] : [])),
   );
   const lines = source.split('\n');
   const cursors = new Map();
@@ -99,7 +103,7 @@ export function checkRegexes(files) {
   const problems = files.flatMap((file) => {
     const source = readFileSync(file, 'utf8');
     const key = hash('sha256', version + source);
-    const found = (passedBefore.has(key) ? [] : regexProblems(source, extname(file).slice(1))).map(
+    const found = (passedBefore.has(key) ? [] : regexProblems(source, file.endsWith('.tsx') ? 'tsx' : 'ts')).map(
       ({ line, text, problem }) => `${file}:${line}: ${text} ${problem} (or say why not: // regex-exempt: …)`,
     );
     if (found.length === 0) passed.push(key);

@@ -1,6 +1,6 @@
 // The project's own rules for src/: imports between folders, the clock and randomness seam, erasure of volume data, regular expressions. Part of npm run check.
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { checkErasure } from './erasure.mjs';
 import { checkRegexes } from './regexes.mjs';
@@ -16,13 +16,13 @@ function report(title, problems) {
 const listed = spawnSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', 'src'], {
   encoding: 'utf8',
 });
-const sources = listed.stdout.split('\n').filter((file) => file.endsWith('.ts'));
+const sources = listed.stdout.split('\n').filter((file) => /\.tsx?$/.test(file) && existsSync(file));
 const rules = JSON.parse(readFileSync('scripts/check/imports.json', 'utf8'));
 // The longest rule first, so that `security/ca` is found before `security`.
 const rooms = Object.keys(rules).sort((a, b) => b.length - a.length);
 const roomOf = (path) => rooms.find((room) => path === room || path.startsWith(`${room}/`));
 
-/** DESIGN's import table: a file may import its own room, `base`, and what its room's row names. */
+/** The import table: a file may import its own room, `base`, and what its room's row names. */
 function importProblems(file) {
   const path = file.slice('src/'.length);
   const room = roomOf(path);
@@ -58,6 +58,5 @@ function seamProblems(file) {
 report('imports', sources.flatMap(importProblems));
 report('clock and randomness only through base/', sources.flatMap(seamProblems));
 report('only the trash erases volume data', checkErasure(sources));
-const typed = listed.stdout.split('\n').filter((file) => /\.tsx?$/.test(file));
-report('regular expressions are linear', checkRegexes(typed));
+report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

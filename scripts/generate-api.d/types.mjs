@@ -5,7 +5,7 @@ import { gunzipSync } from 'node:zlib';
 import { EXACT_FIELDS } from '../../src/api/int64.js';
 
 const root = new URL('../..', import.meta.url);
-const raw = JSON.parse(gunzipSync(readFileSync(new URL('src/api/data/schemas.json.gz', root))));
+const raw = JSON.parse(gunzipSync(readFileSync(new URL('src/api/data/schemas.json.gz', root))).toString());
 const schemas = raw.components?.schemas ?? raw;
 const ALIASES = {
   'io.k8s.apimachinery.pkg.api.resource.Quantity': 'string | number',

@@ -77,6 +77,7 @@ router_rules() {
   local s=$1 kind=$2 h inbound='' outbound='' sources='' incoming=''
   # Its neighbours could route to its LAN.
   [ "$kind" != inner ] || incoming='iifname wan ct state new drop;'
+  # shellcheck disable=SC2013 # a list of numbers
   for h in $(awk -v s="$s" '$2 == s { print $1 }' "$SITES"); do
     inbound+="iifname admin ip daddr $SUBNET.$h dnat to $(own_address "$h");"
     [ "$kind" = cloud ] || continue
@@ -184,6 +185,7 @@ split_in_sites() {
 join_sites() {
   local s
   in_internet nft delete table ip split 2>/dev/null
+  # shellcheck disable=SC2013 # a list of numbers
   for s in $(awk '$4 == 1 { print $2 }' "$SITES"); do in_router "$s" nft delete table bridge split 2>/dev/null; done
 }
 

@@ -16,7 +16,7 @@ const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const source = join(root, 'src');
 const target = join(root, 'bundle');
 
-const sources = readdirSync(source, { recursive: true })
+const sources = readdirSync(source, { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.ts') && !/^(testing|ui)\//.test(file))
   .map((file) => join(source, file));
 
@@ -92,6 +92,7 @@ const lazyHttp = {
   },
 };
 
+/** @satisfies {import('esbuild').BuildOptions} */
 const options = {
   bundle: true,
   platform: 'node',
@@ -146,7 +147,7 @@ cpSync(join(root, 'node_modules/@automerge/automerge/dist/cjs', wasm), join(targ
 
 /** Tells builds of one version apart. */
 const hash = createHash('sha256');
-for (const file of readdirSync(target, { recursive: true }).sort((a, b) => (a < b ? -1 : 1))) {
+for (const file of readdirSync(target, { recursive: true, encoding: 'utf8' }).sort((a, b) => (a < b ? -1 : 1))) {
   const path = join(target, file);
   if (statSync(path).isFile()) hash.update(`${file}\n`).update(readFileSync(path));
 }
