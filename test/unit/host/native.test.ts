@@ -17,8 +17,8 @@ describe('native programs', () => {
   it('are byte for byte what their sources build to', function () {
     this.timeout(120_000);
     const { status, stdout, stderr } = spawnSync('native/build', ['--check'], { encoding: 'utf8' });
-    // Another toolchain gives other bytes.
-    if (status === 2) this.skip();
+    // Another toolchain gives other bytes. CI must have the right one.
+    if (status === 2 && !process.env['CI']) this.skip();
     assert.equal(status, 0, stdout + stderr);
   });
 
