@@ -9,7 +9,7 @@ export interface Figure {
   readonly skein: number | undefined;
   readonly peer?: { readonly name: string; readonly value: number | undefined; readonly samples?: readonly number[] };
   readonly samples?: readonly number[];
-  /** What TARGETS ask for, as a bound on the figure or on its ratio to the peer's. */
+  /** The goal, as a bound on the figure or on its ratio to the peer's. */
   readonly goal?: {
     readonly text: string;
     readonly atMost?: number;
