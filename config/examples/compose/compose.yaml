@@ -1,0 +1,9 @@
+# A page on port 8080 of every machine: `skein up` in this directory deploys it, and `skein down` removes it.
+name: hello
+services:
+  web:
+    image: busybox:1.36
+    command: sh -c 'echo "hello from $$HOSTNAME" >/tmp/index.html && exec httpd -f -p 80 -h /tmp'
+    ports: ['8080:80']
+    stop_grace_period: 1s
+    deploy: { replicas: 2 }

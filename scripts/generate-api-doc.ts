@@ -1,0 +1,168 @@
+/**
+ * Writes docs/api-reference.md from the kind registry and the route table. A test compares the file with what this produces.
+ *
+ *   npx tsx scripts/generate-api-doc.ts
+ */
+import { writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { createAdminApi, type AdminDeps } from '../src/admin/routes.js';
+import { BACKUP_DEFINITIONS } from '../src/api/backups/definitions.js';
+import { apiVersionOf } from '../src/api/resource.js';
+import { KindRegistry } from '../src/api/schema/registry.js';
+import type { CustomResourceDefinition } from '../src/api/types/apiextensions-v1.js';
+import type { Route } from '../src/control/apiserver/http/routes.js';
+import { gatewayDefinitions } from '../src/control/controllers/gateway/definitions/definitions.js';
+import { SNAPSHOT_DEFINITIONS } from '../src/control/controllers/volumesnapshot/definitions.js';
+import { manifestOf } from '../src/federation/definitions.js';
+import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/federation/links/inventory.js';
+import { PROTECTION_DEFINITION } from '../src/federation/protection/definition.js';
+import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/federation/services/resources.js';
+
+export const API_DOC_PATH = fileURLToPath(new URL('../docs/api-reference.md', import.meta.url));
+
+const ROOT = '/skein/v1/';
+
+/** What each route does, and its authorization where the table has a function for that. Paths are relative to {@link ROOT}. */
+const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization?: string]>> = {
+  'POST join': ['admits a peer', 'join token in the body'],
+  'POST witness': ['admits a witness', 'join token in the body'],
+  'GET login': ['the [OIDC](oidc.md) settings for `skein login` and the dashboard'],
+  'POST login/token': ["exchanges a code or refresh token at the identity provider, for the dashboard's sign-in"],
+  'GET ca': ['the CA certificate'],
+  'GET /ui': ['redirects to the dashboard'],
+  'GET /ui/*': ["the [dashboard](dashboard.md), and at `/ui/peers` the peers' addresses"],
+  'GET history/*': [
+    "an object's last changes, as far as that peer remembers; `?at=` its state at a revision or time; `?from=&to=` a diff",
+    '`get` on the object',
+  ],
+  'GET conflicts': ['values that merges overrode in all objects, **Secrets included**; `?namespace=`'],
+  'GET conflicts/*': ['the same for one object or resource; `?since=`', '`get` or `list` on those'],
+  'GET logs': [
+    'merged logs of many pods; `?namespace=`, `labelSelector=`, `follow=`',
+    '`get` on `pods/log` in that namespace',
+  ],
+  'POST sessions': ['a 12-hour token for the user of the client certificate', 'any user with a certificate'],
+  'GET status': ['peers, roles and warnings'],
+  'GET network': ["each node's paths to the others; `?test=true` also tries their kubelets and pods"],
+  'GET via/*': [
+    '`via/NAME/skein/v1/…` passes `status`, `upgrade`, `chaos` or `role` on to that machine, **as a cluster administrator** (`system:skein:forwarder`)',
+  ],
+  'POST via/*': ['the same as `GET via/*`, with a body'],
+  'GET tokens': ['lists join tokens'],
+  'POST tokens': ['creates a join token'],
+  'DELETE tokens/*': ['revokes a join token'],
+  'DELETE peers/*': ['removes a peer; `?force=true`'],
+  'POST role': ['prepares that peer to come back as a worker'],
+  'GET upgrade': ["that peer's build, and the state of its upgrade"],
+  'POST upgrade': ['upgrades that peer'],
+  'GET rotation': ['the state of a [key rotation](rotate-keys.md)'],
+  'POST rotation': ['starts or directs a key rotation'],
+  'GET chaos': ['what `skein chaos` may do to that peer'],
+  'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],
+  'GET links': ['lists [links](links.md)'],
+  'POST links': ['adds a link with a token of the other cluster'],
+  'PATCH links/*': ['changes the namespaces that a link offers and accepts'],
+  'DELETE links/*': ['removes a link'],
+  'POST link-tokens': ['creates a link token'],
+  'POST backup': ["streams the store at one revision, without the cluster's keys"],
+  'POST backup/keys': ["the same with the cluster's keys"],
+  'POST images': ['imports an image archive'],
+  'GET /v2/*': ['pulls from the [registry](registry.md)', "`get` or `list` on the namespace's `images`"],
+  'POST /v2/*': ['pushes to the registry', "`create` on the namespace's `images`"],
+  'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
+  'GET registry/*': ["lists a namespace's images", "`list` on the namespace's `images`"],
+  'POST worker/join': ['admits a [worker](workers.md)', 'join token in the body'],
+  'POST worker/certificates': ["renews a worker's certificates", 'path, which workers have'],
+  'POST worker/feed': ["a worker's [feed](architecture/workers.md#the-feed)", 'path, which workers have'],
+};
+
+/** The definitions that skein installs, by when it does. */
+const DEFINITIONS: readonly (readonly [installed: string, definitions: readonly unknown[]])[] = [
+  ['always', SNAPSHOT_DEFINITIONS],
+  ['unless you [install your own](gateway-api.md#install-your-own-definitions)', gatewayDefinitions()],
+  ['with the first [backup schedule](off-site-backups.md)', BACKUP_DEFINITIONS],
+  [
+    'with the first [link](links.md)',
+    [PROTECTION_DEFINITION, ...[...SERVICE_DEFINITIONS, ...INVENTORY_DEFINITIONS].map(manifestOf)],
+  ],
+];
+
+const BYTES = { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10 };
+const MILLISECONDS = { h: 3_600_000, min: 60_000, s: 1_000 };
+
+/** Uses the largest unit that gives a whole number. */
+function amount(value: number, units: Readonly<Record<string, number>>): string {
+  const [unit, size] = Object.entries(units).find(([, one]) => value % one === 0) ?? ['', 1];
+  return `${value / size} ${unit}`.trim();
+}
+
+const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
+  [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
+
+const shortPath = ({ path }: Route) => (path.startsWith(ROOT) ? path.slice(ROOT.length) : path);
+const keyOf = (route: Route) => `${route.methods[0]} ${shortPath(route)}`;
+
+function routeRow(route: Route): string[] {
+  const { methods, access, body, deadlineMs } = route;
+  const declared = typeof access === 'function' ? undefined : { anonymous: 'none', path: 'path' }[access];
+  const [does, authorization = declared] = ROUTE_TEXTS[keyOf(route)] ?? [];
+  if (!does || !authorization) throw new Error(`describe "${keyOf(route)}" in scripts/generate-api-doc.ts`);
+  const limit = body === 'none' ? '' : body.maxBytes === Infinity ? 'any' : amount(body.maxBytes, BYTES);
+  const deadline = deadlineMs === 'none' ? 'none' : amount(deadlineMs, MILLISECONDS);
+  return [`\`${methods.join(', ')} ${shortPath(route)}\``, does, authorization, limit, deadline];
+}
+
+function routeTable(): string {
+  // Only the handlers use the dependencies, and none is called.
+  const { routes } = createAdminApi({} as AdminDeps);
+  const stale = Object.keys(ROUTE_TEXTS).filter((key) => !routes.some((route) => keyOf(route) === key));
+  if (stale.length > 0) throw new Error(`scripts/generate-api-doc.ts describes missing routes: ${stale.join(', ')}`);
+  const sorted = routes.toSorted((a, b) => Number(a.path > b.path) - Number(a.path < b.path));
+  return table(['request', 'does', 'authorization', 'body', 'deadline'], sorted.map(routeRow));
+}
+
+function builtInTable(): string {
+  const groups = new Map<string, string[]>();
+  for (const info of KindRegistry.load().all()) {
+    groups.set(apiVersionOf(info), [...(groups.get(apiVersionOf(info)) ?? []), info.kind]);
+  }
+  const rows = [...groups].map(([version, kinds]) => [`\`${version}\``, kinds.toSorted().join(', ')]);
+  return table(['API version', 'kinds'], rows);
+}
+
+function definitionTable(): string {
+  const rows = DEFINITIONS.flatMap(([installed, definitions]) =>
+    (definitions as readonly CustomResourceDefinition[]).map(({ spec }) => {
+      const versions = spec.versions.filter(({ served }) => served).map(({ name }) => name);
+      return [spec.names.kind, `\`${spec.group}\``, versions.join(', '), installed];
+    }),
+  );
+  return table(['kind', 'group', 'versions', 'installed'], rows);
+}
+
+export const apiDocument = (): string => `# Kinds and routes
+
+<!-- Generated by scripts/generate-api-doc.ts from the kind registry and the route table: change them there. -->
+
+[Kubernetes API support](api.md) says how the kinds behave, and what is not supported.
+
+## Built-in kinds
+
+${builtInTable()}
+
+## Kinds whose definitions skein installs
+
+${definitionTable()}
+
+## skein's own paths
+
+These are on the API port, below \`${ROOT}\` unless they begin with a slash. *Path* means the HTTP method as a verb on that
+\`nonResourceURL\`, which by default only cluster administrators have. Past its deadline a request gets 504, or is cut off.
+
+${routeTable()}
+
+After \`history/\` and \`conflicts/\` comes an API path: \`${ROOT}history/apis/apps/v1/namespaces/default/deployments/web\`.
+A linked cluster upgrades a request for \`${ROOT}link\` to [its own protocol](architecture/federation.md#a-link), which authenticates both ends.
+`;
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(API_DOC_PATH, apiDocument());
