@@ -79,6 +79,15 @@ describe('the documents', () => {
     });
   }
 
+  it('are all in the index of the manual', () => {
+    const pages = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md') && name !== 'README.md');
+    const listed = linksIn(textOf('docs/README.md'));
+    assert.deepEqual(
+      pages.filter((name) => !listed.includes(name)),
+      [],
+    );
+  });
+
   it('the README links to every decision, through docs/adr', () => {
     const decisions = readdirSync(join(ROOT, 'docs/adr')).filter((name) => /^\d{4}-/.test(name));
     const index = textOf('docs/adr/README.md');
