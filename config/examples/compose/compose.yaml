@@ -3,7 +3,7 @@ name: hello
 services:
   web:
     image: busybox:1.36
-    command: sh -c 'echo "hello from $$HOSTNAME" >/tmp/index.html && exec httpd -f -p 80 -h /tmp'
+    command: sh -c 'mkdir -p www && echo "hello from $$HOSTNAME" >www/index.html && exec httpd -f -p 80 -h www'
     ports: ['8080:80']
     stop_grace_period: 1s
     deploy: { replicas: 2 }
