@@ -1,7 +1,7 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
 import { OLDEST_MINOR } from '../api/features/gates.js';
 import { KUBELET_LABEL } from '../api/node-kinds.js';
-import type { KubeObject } from '../api/object.js';
+import { controllerOf, type KubeObject } from '../api/object.js';
 import { readyCondition } from '../api/readiness.js';
 import { builtInCompiler } from '../api/schema/built-in.js';
 import type { KindRegistry } from '../api/schema/registry.js';
@@ -47,8 +47,12 @@ const DERIVED = new Set([
 ]);
 
 /** Objects that live on a node: see `KindPolicy.homeOf`. */
-const HOMES: Readonly<Record<string, Pick<KindPolicy, 'homeOf' | 'withoutGuesses'>>> = {
-  '/pods': { homeOf: ({ spec }) => (spec as { nodeName?: string } | undefined)?.nodeName },
+const HOMES: Readonly<Record<string, Pick<KindPolicy, 'homeOf' | 'isEvictable' | 'withoutGuesses'>>> = {
+  '/pods': {
+    homeOf: ({ spec }) => (spec as { nodeName?: string } | undefined)?.nodeName,
+    // A pod that nothing would replace stays with its lost node, so only a user deletes it.
+    isEvictable: (pod) => controllerOf(pod) !== undefined,
+  },
   '/nodes': { homeOf: ({ metadata }) => metadata.name, withoutGuesses: withoutNodeTaints },
 };
 

@@ -4,12 +4,10 @@ import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import { uuid, type Random } from '../base/random.js';
 import type { Majority } from '../control/controllers/majority.js';
-import { holdsMajority } from '../store/replication/peer-registry.js';
+import { holdsMajority, MAJORITY_SETTLE_MS } from '../store/replication/peer-registry.js';
 import type { Replica } from '../store/replication/replica.js';
 import { CONFIRM_MAJORITY } from './majority.js';
 
-/** How long a majority that was lost must be back before it counts: informers first have to deliver what the merge undid. */
-export const MAJORITY_SETTLE_MS = 3_000;
 /** The registered peers also change without a new view, by `skein peer remove --force`. */
 const RECHECK_MS = 1_000;
 

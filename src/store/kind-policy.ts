@@ -47,6 +47,8 @@ export interface KindPolicy {
    * node knows; what another part did to it (marking it unreachable, evicting it) was a guess, and yields in a merge.
    */
   readonly homeOf?: (value: KubeObject) => string | undefined;
+  /** Whether controllers delete this object when its node is out of reach. */
+  readonly isEvictable?: (value: KubeObject) => boolean;
   /** The value without what a part that has not got that node sets by itself: not worth a report when it yields. */
   readonly withoutGuesses?: (value: KubeObject) => KubeObject;
   /** Made anew by controllers from what they observe: what a merge overrides of it is counted, and told to nobody. */

@@ -49,7 +49,7 @@ describe('how a merge decides in a cluster', function () {
     );
 
   /** Peers 0 and 1 on one side, 2 on the other; the pod is bound to a node if told. */
-  async function split(bound: boolean, node = HOME) {
+  async function split(bound: boolean, node = HOME, ownerReferences: readonly object[] = []) {
     cluster = new SimCluster({ seed: 17, peers: 3 });
     await cluster.found();
     for (const name of ['default', 'other']) {
@@ -57,7 +57,12 @@ describe('how a merge decides in a cluster', function () {
     }
     await create(0, 'nodes', { apiVersion: 'v1', kind: 'Node', metadata: { name: node } }, { namespace: '' });
     const spec = { containers: [{ name: 'c', image: 'i' }] };
-    await create(0, 'pods', { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'pod', labels: { a: '0' } }, spec });
+    await create(0, 'pods', {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'pod', labels: { a: '0' }, ownerReferences },
+      spec,
+    });
     if (bound) await bind(0, node);
     // Past the time for which a follower may lag.
     await cluster.clock.run(7_000);
@@ -139,6 +144,24 @@ describe('how a merge decides in a cluster', function () {
         reports().map((text) => text.split(':')[0]),
         ['pod '],
       );
+    },
+  );
+
+  rule(
+    'a Pod with a controller deleted by a leading partition without a majority while it ran on the other side: undone; reported',
+    async () => {
+      for (const hasMajority of [true, false]) {
+        await split(true, 'p2', [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'a', uid: 'a', controller: true }]);
+        if (!hasMajority) {
+          peer(1).crash();
+          await cluster.clock.run(() => peer(0).replica.view?.members.length === 1);
+        }
+        await write(0, { verb: 'delete', resource: 'pods', name: 'pod', object: { gracePeriodSeconds: 0 } });
+        cluster.network.heal();
+        await cluster.clock.run(() => cluster.isSettled(cluster.up));
+        for (const i of [0, 2]) assert.equal(podAt(i)?.spec.nodeName, hasMajority ? undefined : 'p2');
+        assert.equal(reports().length, hasMajority ? 0 : 1);
+      }
     },
   );
 

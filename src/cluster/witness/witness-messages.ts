@@ -52,6 +52,7 @@ export const toWitness = (seal: Sealer): Allowlist => ({
     leaves: 'plain',
     entries: 'plain',
     parted: 'plain',
+    guessed: 'plain',
     last: 'plain',
     unknown: 'plain',
   },

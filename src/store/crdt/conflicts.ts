@@ -129,12 +129,15 @@ function partOf(record: ObjectRecord, part: Part): unknown {
  * or programs wrote there is told nevertheless.
  */
 export function conflictsAtHome(
-  { ours, theirs, since }: Sides,
+  sides: Sides,
+  home: OneSide,
   withoutGuesses: (value: KubeObject) => KubeObject = (value) => value,
 ): Conflict[] {
-  if (!theirs.value) return theirs.version > ours.version ? [conflictOfObjects({ ours, theirs, since }, 'ours')] : [];
+  const { ours, theirs, since } = sides;
+  const away = sides[otherSide(home)];
+  if (!away.value) return away.version > sides[home].version ? [conflictOfObjects(sides, home)] : [];
   const cleared = (record: ObjectRecord) => ({ ...record, value: record.value && withoutGuesses(record.value) });
-  return conflictsOfParts({ ours: cleared(ours), theirs: cleared(theirs), since }, ['metadata', 'spec'], 'ours');
+  return conflictsOfParts({ ours: cleared(ours), theirs: cleared(theirs), since }, ['metadata', 'spec'], home);
 }
 
 /**

@@ -13,6 +13,7 @@ import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js'
 import { CaughtUp } from './caught-up.js';
 import type { ReplicaContext } from './context.js';
 import type { LeaderTerm } from './leader-term.js';
+import { holdsMajority, MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import { isRevoked } from './revoked-peer.js';
 import { majorityRtt } from './placement.js';
 import { acknowledgers, type Component, type PeerState, type RoleHolder, type View } from './view.js';
@@ -57,6 +58,10 @@ export class ElectionState {
   private readonly barred = new Set<string>();
   private lastAlive: readonly string[] = [];
   private statesSentMs = 0;
+  /** Of the last view; undefined before the first. */
+  private lastVoters: readonly string[] | undefined;
+  /** When this peer last left a view without a majority; monotonic milliseconds. */
+  private minorityMs = -Infinity;
   private readonly caughtUp = new CaughtUp();
 
   constructor(
@@ -159,9 +164,21 @@ export class ElectionState {
     return majorityRtt(others.map((peer) => context.rttMs?.(peer)));
   }
 
+  /** This peer's group has no majority, or has had one for less than {@link MAJORITY_SETTLE_MS}. */
+  get isMajorityInDoubt(): boolean {
+    return this.wasMinority || this.context.clock.monotonicMs() - this.minorityMs < MAJORITY_SETTLE_MS;
+  }
+
+  private get wasMinority(): boolean {
+    const registry = registryOf(this.context.state.table.record(REGISTRY_KEY));
+    return registry !== undefined && this.lastVoters !== undefined && !holdsMajority(registry, this.lastVoters);
+  }
+
   /** The group this peer is in has another view. */
   tookView(view: View): void {
-    const { storage } = this.context;
+    const { storage, clock } = this.context;
+    if (this.wasMinority) this.minorityMs = clock.monotonicMs();
+    this.lastVoters = view.voters;
     this.lastRoles = view.roles;
     if (!sameMembers(storage.current.peers, view.members)) {
       storage.setPeers(view.members).catch((error: unknown) => this.events.onFailure(error));

@@ -47,7 +47,13 @@ export class Leader {
     };
     const term: LeaderTerm = new LeaderTerm(context, epoch, heads, electionState.lastRoles, events, takesIn);
     electionState.term = term;
-    const server = new SyncServer(context, term, () => term.view.voters.flatMap((peer) => context.nameOf(peer) ?? []));
+    const namesOf = (peers: readonly string[]) => peers.flatMap((peer) => context.nameOf(peer) ?? []);
+    const server = new SyncServer(context, term, {
+      homes: () => namesOf(term.view.voters),
+      members: () => namesOf(term.view.members),
+      isInDoubt: () => electionState.isMajorityInDoubt,
+      heardElsewhere: new Set(),
+    });
     this.syncServer = server;
     context.log.info('leads', {
       epoch: epoch.n,

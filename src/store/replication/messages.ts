@@ -110,6 +110,8 @@ type SyncStep =
       readonly entries: readonly RecordState[];
       /** What the receiver last wrote up to here is known, and needs no merge if it is among the entries. */
       readonly parted?: Revision;
+      /** The sender may have evicted the receiver's pods on a guess, so those are wanted however old they are. */
+      readonly guessed?: true;
       /** Absent: true. */
       readonly last?: boolean;
       /** With the last: which of the answers are wanted; absent: all. */

@@ -68,6 +68,9 @@ export function holdsMajority(registry: PeerRegistry | undefined, voters: readon
   return registry.peers.filter(({ id }) => voters.includes(id)).length * 2 > registry.peers.length;
 }
 
+/** How long a majority that was lost must be back before it counts: informers first have to deliver what the merge undid. */
+export const MAJORITY_SETTLE_MS = 3_000;
+
 /** Whether the last change of the register is on the disks of a majority: the next may follow. */
 export const isSettled = (registry: PeerRegistry, { majorityRevision }: MajorityStanding): boolean =>
   Number(registry.metadata.resourceVersion) <= majorityRevision;

@@ -3,7 +3,7 @@ import { stringifyJson } from '../../base/json.js';
 import { WorkSlices } from '../work-slices.js';
 import { differingLeaves, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
-import { parseKey } from '../object-store.js';
+import { keyString, parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { encodeHeld, recordOf, type HeldRecord } from '../packed-record.js';
 import type { Stamp } from '../stamp.js';
@@ -140,7 +140,7 @@ export class SyncClient {
   }
 
   private offerFor(message: SyncMessage & { t: 'sync-differ' }): Offer {
-    const { buckets, leaves = [], entries, last = true, unknown, parted = 0 } = message;
+    const { buckets, leaves = [], entries, last = true, unknown, parted = 0, guessed } = message;
     const view = this.view as RecordsView;
     const theirs = new Map(entries.map(([key, version]) => [key, version]));
     const isOther = ([key, version, revision]: RecordState) => {
@@ -154,12 +154,24 @@ export class SyncClient {
         if (!mine || theirs.get(key) === mine.version) continue;
         // What they have was made of this. Whose line counts is told by the registry itself.
         const isKnown = mine.revision <= parted && theirs.has(key) && key !== REGISTRY_KEY;
-        if (!isKnown) records.push(mine);
+        if (!isKnown || (guessed && this.isAtHome(key))) records.push(mine);
       }
     }
     const wants = entries.filter(isOther).map(([key]) => key);
     const wanted = unknown && new Set(unknown);
     return { records, sent: 0, wanted, wants, buried: this.forgotten(entries), isLast: last };
+  }
+
+  /** Whether the object lives on a node that this peer's side had. */
+  private isAtHome(key: string): boolean {
+    const { policies } = this.context;
+    const { group, resource } = parseKey(key);
+    const { homeOf } = policies.policyOf(group, resource);
+    const value = homeOf && this.recordOf(key)?.value;
+    const home = value && homeOf(value);
+    if (home === undefined) return false;
+    const contact = policies.contactWith?.(home, (node) => this.recordOf(keyString(node))?.value);
+    return contact === 'reached' || this.homes().includes(home);
   }
 
   private forgotten(entries: readonly RecordState[]): (readonly [string, Stamp])[] {

@@ -9,32 +9,33 @@ import { afterDelete, type ObjectRecord } from '../record.js';
 import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
+import { Homes, type OtherSide, type OwnSide } from './homes.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
 import { upToOf, wasForgotten, WATERMARK_KEY } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
-export interface SyncPeer {
+export interface SyncPeer extends OtherSide {
   /** Until when the peer had everything in common with somebody here. */
   common: Stamp;
   /** Until when it had everything in common with this sequencer, by the sequencer's own notes. */
   readonly met: Stamp;
-  /** The peer's records that differ, by key. */
-  readonly offered: ReadonlyMap<string, ObjectRecord>;
   readonly buried: (readonly [key: string, version: Stamp])[];
   /** Objects that were deleted here while the peer was away longer than deletions are remembered. */
   dropped: number;
-  /** Names of the nodes in the part that the peer comes from, and in this one when the session began. */
+  /** Known once the peer has made an offer. */
   theirHomes: ReadonlySet<string>;
-  readonly ourHomes: ReadonlySet<string>;
   /** The peer's registry, when it is another. */
   registry: ObjectRecord | undefined;
 }
 
 export class SyncMerger {
+  private readonly homes = new WeakMap<SyncPeer, Homes>();
+
   constructor(
     private readonly context: ReplicaContext,
     private readonly term: LeaderTerm,
+    private readonly own: OwnSide,
   ) {}
 
   /** What changes here by the peer's records. */
@@ -43,6 +44,7 @@ export class SyncMerger {
     newcomer: SyncPeer,
   ): { readonly changed: readonly ObjectRecord[]; readonly reports: readonly MergeReport[] } {
     const { state, policies, stamps } = this.context;
+    const homes = this.homesOf(newcomer);
     const changed: ObjectRecord[] = [];
     const reports: MergeReport[] = [];
     const parts = { ours: [...newcomer.ourHomes], theirs: [...newcomer.theirHomes] };
@@ -52,6 +54,14 @@ export class SyncMerger {
       const ours = state.table.record(theirs.key);
       const policy = policies.policyOf(group, resource);
       if (!ours && !theirs.value && !policy.tombstones) continue;
+      if (
+        !ours &&
+        homes.isTheirs(undefined, theirs, policy) &&
+        !this.isMajorityOnly({ ours: theirs, theirs }, newcomer)
+      ) {
+        changed.push(theirs);
+        continue;
+      }
       // A status does not count: a peer that boots alone writes statuses before it hears of any deletion.
       if (!ours && wasForgotten(decidedAt(theirs), newcomer.common, state.collectedUpTo, policy.tombstones)) {
         if (theirs.value) newcomer.dropped += 1;
@@ -78,8 +88,12 @@ export class SyncMerger {
       const kept = newer < 0 || (lines === 0 && this.isMajorityTerm) ? 'ours' : 'theirs';
       if (newer !== 0) return this.byMajority(sides, kept, policy, newcomer);
     }
-    if (this.livesHere(ours, policy, newcomer)) {
-      return { record: ours, conflicts: conflictsAtHome(sides, policy.withoutGuesses) };
+    const homes = this.homesOf(newcomer);
+    if (homes.isOurs(ours, theirs, policy)) {
+      return { record: ours, conflicts: conflictsAtHome(sides, 'ours', policy.withoutGuesses) };
+    }
+    if (homes.isTheirs(ours, theirs, policy)) {
+      return { record: theirs, conflicts: conflictsAtHome(sides, 'theirs', policy.withoutGuesses) };
     }
     const { state, stamps } = this.context;
     const meeting: Meeting = {
@@ -88,6 +102,12 @@ export class SyncMerger {
       collected: laterStamp(state.collectedUpTo, upToOf(newcomer.offered.get(WATERMARK_KEY)?.value)),
     };
     return mergeIncarnations(sides, policy, stamps.next(), meeting);
+  }
+
+  private homesOf(newcomer: SyncPeer): Homes {
+    const homes = this.homes.get(newcomer) ?? new Homes(this.context, this.own, newcomer, this.linesOf(newcomer) < 0);
+    this.homes.set(newcomer, homes);
+    return homes;
   }
 
   /** This term is the newest that held a majority, so it has every write that a majority acknowledged. */
@@ -104,7 +124,7 @@ export class SyncMerger {
       return { record: winner, conflicts };
     }
     const { ours, theirs } = sides;
-    const isOurs = this.livesHere(ours, policy, newcomer) || ours.parts.status >= theirs.parts.status;
+    const isOurs = this.homesOf(newcomer).isOurs(ours, theirs, policy) || ours.parts.status >= theirs.parts.status;
     const reporter = isOurs ? ours : theirs;
     if (reporter.parts.status === winner.parts.status) return { record: winner, conflicts };
     const value = { ...winner.value, status: reporter.value?.status };
@@ -132,12 +152,15 @@ export class SyncMerger {
 
   /** Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here since. */
   buriedNow(newcomer: SyncPeer): ObjectRecord[] {
-    const { state, stamps } = this.context;
+    const { state, stamps, policies } = this.context;
     return newcomer.buried.flatMap(([key, version]) => {
       // Earlier builds also list objects that they never had.
       if (version > seenByPeer(newcomer)) return [];
       const ours = state.table.record(key);
       if (!ours?.value || ours.version !== version || this.term.isPending(key)) return [];
+      const { group, resource } = parseKey(key);
+      const isAtHome = this.homesOf(newcomer).isOurs(ours, undefined, policies.policyOf(group, resource));
+      if (isAtHome && !this.isMajorityOnly({ ours, theirs: ours }, newcomer)) return [];
       return [afterDelete(ours, ours.revision, stamps.next())];
     });
   }
@@ -152,7 +175,7 @@ export class SyncMerger {
    * besides was never acknowledged. A status is no such change: any part of the cluster writes it, so it does not tell which is
    * the newest.
    */
-  private isMajorityOnly({ ours, theirs }: Sides, { offered }: SyncPeer): boolean {
+  private isMajorityOnly({ ours, theirs }: Pick<Sides, OneSide>, { offered }: SyncPeer): boolean {
     if (ours.key === REGISTRY_KEY) return true;
     const here = (key: string) => this.context.state.table.record(key);
     // The Namespace or owner that sets the policy may be among the records that are not merged yet.
@@ -165,23 +188,6 @@ export class SyncMerger {
     return (
       value !== undefined &&
       policies.partitionOf?.(parseKey(key), value, (other) => recordOf(keyString(other))?.value) === 'majority'
-    );
-  }
-
-  /** What another part did to an object that lives on a node of this part, and not of that one, was a guess. */
-  private livesHere(ours: ObjectRecord, policy: KindPolicy, newcomer: SyncPeer): boolean {
-    const home = ours.value && policy.homeOf?.(ours.value);
-    if (home === undefined || newcomer.theirHomes.has(home)) return false;
-    return newcomer.ourHomes.has(home) || this.isReachedOnlyHere(home, newcomer);
-  }
-
-  /** A worker that the other side gave up belongs to this side if it is heard here, unless this side's state is the older one. */
-  private isReachedOnlyHere(node: string, newcomer: SyncPeer): boolean {
-    const { policies, state } = this.context;
-    return (
-      policies.contactWith?.(node, (key) => newcomer.offered.get(keyString(key))?.value) === 'lost' &&
-      policies.contactWith(node, (key) => state.table.record(keyString(key))?.value) === 'reached' &&
-      this.linesOf(newcomer) >= 0
     );
   }
 }

@@ -20,11 +20,12 @@
 import { errorText } from '../../base/log.js';
 import { differingBuckets, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, NO_EPOCH, type LoggedReply, type Position } from '../log-entry.js';
-import type { Revision } from '../object-store.js';
+import { parseKey, type Revision } from '../object-store.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
 import { NO_STAMP } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
+import type { OwnSide } from './homes.js';
 import type { SyncMessage } from './messages.js';
 import { endsOf, divergedAt } from './divergence.js';
 import { REGISTRY_KEY } from './peer-registry.js';
@@ -84,10 +85,9 @@ export class SyncServer {
   constructor(
     private readonly context: ReplicaContext,
     private readonly term: LeaderTerm,
-    /** Names of the nodes whose peers are in step with this sequencer. */
-    private readonly homes: () => readonly string[],
+    private readonly own: OwnSide,
   ) {
-    this.merger = new SyncMerger(context, term);
+    this.merger = new SyncMerger(context, term, own);
     // Distinct between terms, so that an answer to an older session is recognised.
     this.sequence = term.epoch.n * 65_536 + context.random.int(32_768);
   }
@@ -118,7 +118,7 @@ export class SyncServer {
       dropped: 0,
       replies: [],
       theirHomes: new Set(),
-      ourHomes: new Set(this.homes()),
+      ourHomes: new Set(this.own.homes()),
       unknown: undefined,
       registry: undefined,
       parted: 0,
@@ -248,7 +248,8 @@ export class SyncServer {
     const last = session.buckets.length + session.leaves.length === 0;
     const unknown = last && session.unknown ? { unknown: session.unknown } : {};
     const { id, parted } = session;
-    this.say(peer, session, { t: 'sync-differ', session: id, buckets, leaves, entries, parted, last, ...unknown });
+    const more = { ...unknown, ...(this.own.isInDoubt() ? ({ guessed: true } as const) : {}) };
+    this.say(peer, session, { t: 'sync-differ', session: id, buckets, leaves, entries, parted, last, ...more });
   }
 
   private onOffer(peer: string, session: Session, message: SyncMessage & { t: 'sync-offer' }): void {
@@ -277,7 +278,13 @@ export class SyncServer {
 
   private async mergeAndInstall(peer: string, session: Session): Promise<void> {
     const offered = [...session.offered.values()];
-    const objects = offered.filter(({ key }) => key !== REGISTRY_KEY);
+    const isEvictable = ({ key }: ObjectRecord) => {
+      const { group, resource } = parseKey(key);
+      return this.context.policies.policyOf(group, resource).isEvictable !== undefined;
+    };
+    // Pods come after the Lease of their node, or a restored pod would be evicted again at once.
+    const others = offered.filter((record) => record.key !== REGISTRY_KEY && !isEvictable(record));
+    const objects = [...others, ...offered.filter(isEvictable)];
     const registry = offered.filter(({ key }) => key === REGISTRY_KEY);
     if (!(await this.mergeAll(peer, session, objects))) return;
     await this.term.merge(this.merger.buriedNow(session), []);

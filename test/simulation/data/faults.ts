@@ -4,6 +4,9 @@ import type { World } from './world.js';
 
 export const DAY_MS = 86_400_000;
 
+/** Longer than it takes to evict the pods of a peer that is out of reach. */
+const EVICTION_MS = 12_000;
+
 export type Fault = (world: World, peer: SimPeer) => void | Promise<void>;
 
 const ids = (peers: readonly SimPeer[]) => peers.map(({ id }) => id);
@@ -29,6 +32,17 @@ const split: Fault = (world) => {
   for (const peer of peers) world.pick(sides)?.push(peer);
   world.note(`split ${sides.map((side) => ids(side).join('')).join(' | ')}`);
   network.partition(sides.map(ids));
+};
+
+/** No side has a majority, and each has time to evict the pods of the others. Whichever wins the merge, all pods must stay. */
+export const stalemate: Fault = async (world) => {
+  const { peers, network } = world.cluster.sim;
+  const count = peers.length % 2 === 0 ? 2 : 3;
+  const sides = Array.from({ length: count }, (_, side) => peers.filter((_peer, i) => i % count === side));
+  world.note(`stalemate ${sides.map((side) => ids(side).join('')).join(' | ')}`);
+  network.partition(sides.map(ids));
+  world.ledger.update();
+  await world.sleep(EVICTION_MS);
 };
 
 const powerOff: Fault = (world, peer) => {
@@ -108,6 +122,7 @@ const oldStore: Fault = async (world, peer) => {
 export const OUTAGES: readonly (readonly [weight: number, Fault])[] = [
   [5, isolate],
   [3, split],
+  [3, stalemate],
   [3, powerOff],
   [1, kill],
 ];

@@ -105,10 +105,10 @@ export class Ledger {
     return this.evictable.has(uid) || this.hasRival(uid);
   }
 
-  /** Whether a merge may leave the pod's ReplicaSet with too many: it replaced an older pod, or its owner was created twice. */
+  /** Whether a merge may leave the pod's ReplicaSet or Job with too many: it replaced an older pod, or its owner was created twice. */
   mayBeSurplus(uid: string): boolean {
     const set = this.incarnations.get(this.incarnations.get(uid)?.ownerUid ?? '');
-    if (!set?.key.startsWith('replicasets/')) return false;
+    if (!set || !/^(?:replicasets|jobs)\//.test(set.key)) return false;
     const oldest = [...this.incarnations.values()].find(({ ownerUid }) => ownerUid === set.uid);
     return oldest?.uid !== uid || this.hasRival(set.uid) || this.hasRival(set.ownerUid ?? '');
   }

@@ -16,8 +16,8 @@ export type Manifest = readonly (readonly [ResourceRef, KubeObject])[];
 export const CLAIM_SPEC = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
 /** A pod on an unreachable node delays the deletion of its namespace by its grace period. */
 const QUICK = { terminationGracePeriodSeconds: 1 };
-const EPHEMERAL = [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: CLAIM_SPEC } } }];
-const WRITER = { name: 'c', image: 'app:1', volumeMounts: [{ name: 'data', mountPath: '/data' }] };
+export const EPHEMERAL = [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: CLAIM_SPEC } } }];
+export const WRITER = { name: 'c', image: 'app:1', volumeMounts: [{ name: 'data', mountPath: '/data' }] };
 
 const selected = (app: string, spec: object) => ({
   selector: { matchLabels: { app } },

@@ -59,6 +59,8 @@ export function taintEvictionController(
   const intervalMs = 1000 / (options.evictionsPerSecond ?? 50);
   /** Pods to be evicted sometime, with when that was first seen, in milliseconds since the epoch. */
   const scheduled = new Map<string, number>();
+  /** Pods that turned up on a node that was given up already, as a merge restores them; monotonic milliseconds. */
+  const reappeared = new Map<string, number>();
   let nextEvictionMs = 0;
   let livenessChangedMs = clock.monotonicMs();
   const waitFor = [pods, nodes, claims, volumes, jobs];
@@ -67,17 +69,26 @@ export function taintEvictionController(
     for (const pod of pods.byIndex(BY_NODE, name)) controller.queue.add(keyOf(pod));
   };
   pods.addHandler({
-    onUpsert: (pod) => {
+    onUpsert: (pod, previous) => {
+      if (!previous || previous.metadata.deletionTimestamp) noteReappearance(pod);
       if (pod.spec?.nodeName && concerns(pod, pod.spec.nodeName)) controller.queue.add(keyOf(pod));
     },
-    onDelete: (pod) => scheduled.delete(keyOf(pod)),
+    onDelete: (pod) => {
+      scheduled.delete(keyOf(pod));
+      reappeared.delete(keyOf(pod));
+    },
   });
   nodes.addHandler({
     onUpsert: ({ metadata, spec }, previous) => {
+      if (!previous) for (const pod of pods.byIndex(BY_NODE, metadata.name ?? '')) noteReappearance(pod);
       if (spec?.taints !== previous?.spec?.taints) wakeNode(metadata.name ?? '');
     },
     onDelete: ({ metadata }) => judge.forget(metadata.name ?? ''),
   });
+
+  function noteReappearance(pod: Pod): void {
+    if (isGivenUp(nodes.get('', pod.spec?.nodeName ?? ''))) reappeared.set(keyOf(pod), clock.monotonicMs());
+  }
 
   /** Most changes are of pods that stay on a node without taints: there is nothing to do, and nothing to take back. */
   function concerns(pod: Pod, nodeName: string): boolean {
@@ -106,6 +117,9 @@ export function taintEvictionController(
     const waitMs = Math.max(due - clock.nowMs(), nextEvictionMs - clock.monotonicMs());
     if (waitMs > 0) return { requeueAfterMs: waitMs };
     if (hasStaleTaint(node)) return { requeueAfterMs: STALE_TAINT_MS };
+    // The peers of a healed partition return one by one, and this pod's node may be the next.
+    const graceMs = (reappeared.get(key) ?? -Infinity) + STALE_TAINT_MS - clock.monotonicMs();
+    if (graceMs > 0 && !deps.majority.held()) return { requeueAfterMs: graceMs };
     const isGuess = await isGuessAbout(pod);
     const reason = reasonToStay(pod, node, seenMs, isGuess);
     if (reason !== undefined) {
@@ -119,10 +133,9 @@ export function taintEvictionController(
   }
 
   /** Right after a merge, the nodes of the other side still have the taint that this side gave them. */
-  function hasStaleTaint({ metadata, spec }: Node): boolean {
-    const isTainted = spec?.taints?.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
-    if (!isTainted) return false;
-    const { name = '' } = metadata;
+  function hasStaleTaint(node: Node): boolean {
+    if (!isGivenUp(node)) return false;
+    const { name = '' } = node.metadata;
     if (liveness.isAlive(name) !== true) return deps.majority.includes(name);
     return clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
   }
@@ -201,6 +214,7 @@ export function taintEvictionController(
       namespace = '',
       name = '',
       uid = '',
+      resourceVersion = '',
       deletionTimestamp = '',
       deletionGracePeriodSeconds = 0,
     } = pod.metadata;
@@ -208,9 +222,9 @@ export function taintEvictionController(
     const graceMs = remainingMs(Date.parse(deletionTimestamp) - givenMs, givenMs, clock.nowMs());
     if (graceMs > 0 && !isFenced(pod)) return { requeueAfterMs: graceMs };
     try {
-      await client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid } });
+      await client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid, resourceVersion } });
     } catch (error) {
-      // Gone, or another pod of the same name: what was to be removed is no more.
+      // A pod that has changed is looked at again: a merge may have undone its deletion.
       if (!isNotFound(error) && !isConflict(error)) throw error;
     }
   }
@@ -233,6 +247,9 @@ export function taintEvictionController(
     }),
   );
 }
+
+const isGivenUp = (node: Node | undefined): boolean =>
+  node?.spec?.taints?.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute') === true;
 
 /** Whether it was marked as one that stays with its lost node. */
 const isKept = ({ status }: Pod): boolean =>

@@ -80,6 +80,11 @@ describe('node lifecycle', () => {
   const taints = async () => ((await node()).spec?.taints ?? []).map(({ key, effect }) => `${key}:${effect}`);
   const pods = () => h.client.all<Pod>(PODS).map(({ metadata }) => metadata.name);
   const pod = (name: string) => h.client.get<Pod>(PODS, 'ns', name);
+  /** Undoes the pod's eviction, as a merge does. */
+  const restore = async (original: Pod) => {
+    await h.client.delete(PODS, 'ns', original.metadata.name ?? '', { gracePeriodSeconds: 0 });
+    h.client.seed(PODS, original);
+  };
 
   beforeEach(async () => {
     h = harness();
@@ -130,6 +135,30 @@ describe('node lifecycle', () => {
     assert.deepEqual(pods(), ['forever']);
     const events = h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
     assert.ok(events.includes('TaintManagerEviction: Marking for deletion Pod ns/short'));
+  });
+
+  it('lets a minority wait for the node of a pod that a merge has restored, but not for long', async () => {
+    h.majority.set(false);
+    const original = await addPod(h, 'a', []);
+    liveness.set('node-1', 'gone');
+    await h.clock.advance(2_000);
+    assert.ok((await pod('a')).metadata.deletionTimestamp, 'the first eviction does not wait');
+    await h.clock.advance(10_000);
+    await restore(original);
+    await h.clock.advance(4_000);
+    assert.equal((await pod('a')).metadata.deletionTimestamp, undefined);
+    await h.clock.advance(2_000);
+    assert.ok((await pod('a')).metadata.deletionTimestamp);
+  });
+
+  it('does not finish a deletion that a merge has undone behind its cache', async () => {
+    const original = await addPod(h, 'a', []);
+    liveness.set('node-1', 'gone');
+    await h.clock.advance(2_000);
+    h.client.holdWatches();
+    await restore(original);
+    await h.clock.advance(40_000);
+    assert.deepEqual(pods(), ['a']);
   });
 
   it('counts a toleration from when a taint appeared, also where the taint does not say', async () => {
