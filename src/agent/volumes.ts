@@ -76,7 +76,7 @@ export function createNodeVolumes(
   const contents = new Informer<VolumeSnapshotContent>(deps, VOLUMESNAPSHOTCONTENTS);
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
   const keeper = new TrashKeeper(
-    { ...deps, events, volumes, disk: new PoolTrashDisk(command, pool) },
+    { ...deps, events, volumes, claims, disk: new PoolTrashDisk(command, pool) },
     nodeName,
     volumeTrashDays * DAY_MS,
   );

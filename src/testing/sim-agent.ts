@@ -20,7 +20,8 @@ import { UsageSampler, type KubeletReader } from '../control/apiserver/resourcem
 import type { StatsSummary } from '../control/apiserver/resourcemetrics/usage.js';
 import type { MeshView } from '../agent/mesh.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import { DAY_MS, type Trash } from '../node/volumes/trash/trash.js';
+import type { TrashKeeper } from '../node/volumes/trash/keeper.js';
+import { DAY_MS } from '../node/volumes/trash/trash.js';
 import { Membership } from '../p2p/membership.js';
 import type { PeerId } from '../p2p/transport.js';
 import { SimCluster, type ProcessParts, type SimClusterOptions, type SimPeer, type SimProcess } from './sim-cluster.js';
@@ -41,7 +42,7 @@ const TRASH_MS = SETTINGS.volumeTrashDays * DAY_MS;
 export interface SimAgent extends SimProcess {
   /** The API of this peer, as components of its process have it. */
   readonly client: Client;
-  readonly trash: Trash;
+  readonly keeper: TrashKeeper;
   readonly workerApi: WorkerApi;
   readonly rotation: ReturnType<typeof createSimRotation> | undefined;
 }
@@ -131,7 +132,7 @@ function createAgent(
     ...(rotation?.services ?? []),
     workerApi.service,
   ];
-  return { membership, replica, services, client, trash: node.trash, workerApi, rotation };
+  return { membership, replica, services, client, keeper: node.keeper, workerApi, rotation };
 }
 
 export class WholeCluster {
@@ -175,9 +176,9 @@ export class WholeCluster {
   }
 
   /** The trash of a peer or worker, while its node runs. */
-  trashOf(id: string): Trash | undefined {
+  trashOf(id: string): TrashKeeper | undefined {
     const peer = this.sim.up.find((one) => one.id === id);
-    return peer ? this.agentOf(peer).trash : this.workers.find((one) => one.id === id)?.life?.trash;
+    return peer ? this.agentOf(peer).keeper : this.workers.find((one) => one.id === id)?.life?.keeper;
   }
 
   /** The client of a peer that runs. */

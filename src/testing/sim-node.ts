@@ -10,7 +10,6 @@ import type { Runtime } from '../node/runtime/runtime.js';
 import { ClaimVolumes } from '../node/volumes/claims/claim-volumes.js';
 import { localProvisioner } from '../node/volumes/local/provisioner.js';
 import { TrashKeeper } from '../node/volumes/trash/keeper.js';
-import type { Trash } from '../node/volumes/trash/trash.js';
 import type { SimMachine } from './sim-machine.js';
 import { onClock, runtimeOn, SimFiles } from './sim-runtime.js';
 
@@ -33,7 +32,7 @@ export interface SimNodeSettings {
 export interface SimNode {
   /** In the order to start them. */
   readonly services: readonly Service[];
-  readonly trash: Trash;
+  readonly keeper: TrashKeeper;
 }
 
 /** A clock whose monotonic time includes the time that the machine skipped. */
@@ -57,6 +56,7 @@ export function createSimNode(
       events: createEventRecorder(node, { component: 'kubelet', host: nodeName }),
       disk: onClock(machine.trash, clock),
       volumes,
+      claims,
     },
     nodeName,
     trashMs,
@@ -106,5 +106,5 @@ export function createSimNode(
     },
   );
   const added = extension?.services ?? [];
-  return { services: [...added, nodes, provisioner, keeper, claims, volumes, kubelet, registration], trash };
+  return { services: [...added, nodes, provisioner, keeper, claims, volumes, kubelet, registration], keeper };
 }

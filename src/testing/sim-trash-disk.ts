@@ -16,6 +16,14 @@ export class SimTrashDisk implements TrashDisk {
     return Promise.resolve(volumes.has(volume) ? { area: 'btrfs', isEmpty: !contents.has(volume) } : undefined);
   }
 
+  volumes(): Promise<string[]> {
+    return Promise.resolve([...this.pool.volumes.keys()]);
+  }
+
+  volumeBytes(volume: string): Promise<number> {
+    return Promise.resolve(this.pool.contents.get(volume)?.join('').length ?? 0);
+  }
+
   load(): Promise<StoredEntry[]> {
     for (const id of this.records.keys()) if (!this.contents.has(id)) this.records.delete(id);
     return Promise.resolve(

@@ -15,7 +15,7 @@ import { seededRandom, type Random } from '../base/random.js';
 import { Controller } from '../client/controller.js';
 import type { HttpClient } from '../client/http-client.js';
 import { endPods } from '../node/runtime/leftover-pods.js';
-import type { Trash } from '../node/volumes/trash/trash.js';
+import type { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import type { PeerId } from '../p2p/transport.js';
 import { Heartbeat } from '../workers/machine/heartbeat.js';
 import { Mirror, type Put } from '../workers/machine/mirror.js';
@@ -47,7 +47,7 @@ interface Life {
   readonly clock: PeerClock;
   readonly ended: Deferred<void>;
   link?: PeerConnection;
-  trash?: Trash;
+  keeper?: TrashKeeper;
 }
 
 export interface WorkerSurroundings {
@@ -168,8 +168,8 @@ export class SimWorker {
     for (const service of [link, credentials.controller, heartbeat]) await service.start();
     await Promise.race([synced.promise, ...(hasCopy ? [clock.sleep(PATIENCE_MS)] : [])]);
     const settings = { nodeName: this.id, trashMs, isCurrent: () => !mirror.isCatchingUp };
-    const { services, trash } = createSimNode({ ...base, client }, machine, settings);
-    life.trash = trash;
+    const { services, keeper } = createSimNode({ ...base, client }, machine, settings);
+    life.keeper = keeper;
     for (const service of services) await service.start();
   }
 

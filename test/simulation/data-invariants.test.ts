@@ -5,9 +5,11 @@ import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../src
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { apply, deleteNamespace, type Project } from './data/commands.js';
 import { isolate, passDays } from './data/faults.js';
+import { addWorkers } from './data/history.js';
 import { findAt, listAt } from './data/ledger.js';
 import { LOCK_STYLES, LockCandidates, type LockStyle } from './data/locks.js';
 import { mutated, MUTATIONS } from './data/mutations.js';
+import { Rotations } from './data/rotation.js';
 import { World } from './data/world.js';
 
 const PROJECT: Project = { namespace: 'shop', apps: ['plain', 'job'] };
@@ -63,7 +65,7 @@ describe('the invariants of the data histories', function () {
     await isolate(world, home);
     await run(world.sleep(3_000));
     await run(deleteNamespace(world, home, PROJECT));
-    await run(world.cluster.agentOf(home).trash.put(volume, { cause: 'deleted', reason: 'ClaimDeleted' }));
+    await run(world.cluster.agentOf(home).keeper.trash.put(volume, { cause: 'deleted', reason: 'ClaimDeleted' }));
     await expect(/^reclaimed: .* whose deletion no majority knows$/);
   });
 
@@ -83,6 +85,12 @@ describe('the invariants of the data histories', function () {
     assert.match(world.invariants.unsettled(peer).join(), /^claim: .* it is gone$/);
   });
 
+  it('find data without an object that the trash does not list', async () => {
+    assert.deepEqual(await run(world.invariants.unlisted(peer)), []);
+    machine().volumes.contents.set('pvc-hidden', ['a row']);
+    assert.match((await run(world.invariants.unlisted(peer))).join(), /^listed: pvc-hidden .* not in the trash list$/);
+  });
+
   it('find a Job that fails although its pod ran undisturbed', async () => {
     await run(client().patch(JOBS, 'shop', 'batch', 'merge', { spec: { activeDeadlineSeconds: 1 } }));
     await expect(/^job: shop\/batch is Failed/);
@@ -96,6 +104,37 @@ describe('the invariants of the data histories', function () {
     await isolate(world, peer);
     await expect(/^lock: two holders/m);
     assert.ok(lock.takeovers > 0);
+  });
+});
+
+describe('the invariant of key rotations', function () {
+  this.timeout(120_000);
+  let world: World;
+  let rotations: Rotations;
+  const peer = (i: number) => world.cluster.sim.peers[i] as SimPeer;
+  const run = <T>(work: Promise<T>) => world.cluster.sim.until(work, 120_000);
+  const problems = () => [...world.problems.keys()].join('\n');
+
+  beforeEach(async () => {
+    world = await World.boot(1, 2, undefined, { workers: 1, rotation: true });
+    rotations = new Rotations(world);
+    await run(addWorkers(world));
+  });
+
+  afterEach(() => world.end());
+
+  it('finds a peer that does not trust the CA of the other peer and of a worker', async () => {
+    world.cluster.keysOf(peer(1).id).active = 'another CA';
+    await run(world.sleep(500));
+    assert.match(problems(), /^rotation: p0 signs with a CA that p1 does not trust$/m);
+    assert.match(problems(), /^rotation: p1 refuses the certificate of w0, which nobody left out$/m);
+  });
+
+  it('finds a rotation that does not finish', async () => {
+    await run(rotations.rotate(world, peer(0), PROJECT));
+    await isolate(world, peer(1));
+    await run(world.sleep(5_000));
+    assert.match(rotations.unsettled().join(), /^rotation: it stays in the phase /);
   });
 });
 

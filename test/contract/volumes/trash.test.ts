@@ -54,7 +54,11 @@ const run = (program: string, ...args: string[]) => execFileSync(program, args, 
   for (const area of ['btrfs', 'plain'] as const) {
     it(`keeps a volume across a restart, gives it back and erases it (${area})`, async () => {
       await volumeWith('data', 'a row', area === 'plain');
+      const disk = new PoolTrashDisk(systemCommand, pool);
+      assert.deepEqual(await disk.volumes(), ['data']);
+      assert.ok((await disk.volumeBytes('data')) > 0);
       const put = await newTrash().put('data', DELETED);
+      assert.deepEqual(await disk.volumes(), []);
       assert.equal(await pool.find('data'), undefined);
       const trash = newTrash();
       assert.deepEqual(await trash.list(), [put]);

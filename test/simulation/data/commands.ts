@@ -15,7 +15,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/t
 import { uuid } from '../../../src/base/random.js';
 import type { DeleteOptions } from '../../../src/client/client.js';
 import { nameFor } from '../../../src/node/volumes/local/provisioner.js';
-import type { Trash } from '../../../src/node/volumes/trash/trash.js';
+import type { TrashKeeper } from '../../../src/node/volumes/trash/keeper.js';
 import type { SimPeer } from '../../../src/testing/sim-cluster.js';
 import { passDays } from './faults.js';
 import { findAt, listAt, TRACKED } from './ledger.js';
@@ -178,7 +178,7 @@ const labelClaims: Command = async (world, peer, { namespace }) => {
 interface TrashEntry {
   readonly id: string;
   readonly node: string;
-  readonly trash: Trash;
+  readonly trash: TrashKeeper;
 }
 
 /** Deletes a project, and acts on an entry of the trash as soon as there is one. */

@@ -26,7 +26,7 @@ import { Rotations } from './rotation.js';
 import { deleteWorker, joinWorkers, strangersAt, taintPeers, WORKER_FAULTS } from './workers.js';
 import { World, type Extras } from './world.js';
 
-const PEERS = [2, 3, 3, 3, 3, 3, 4, 5];
+const PEERS = [2, 2, 3, 3, 3, 3, 4, 5];
 /** How long after the last repair the peers must agree and the claims must be bound. */
 const SETTLE_MS = 60_000;
 /** How long the controllers get to act on the merged state before it is judged. */
@@ -197,5 +197,5 @@ export async function settle(world: World, rotations?: Rotations): Promise<void>
   if (invariants.count('trash') > 0) await world.sleep(3_500);
   await world.waitFor(() => unsettled().length === 0, SETTLE_MS);
   await world.inspect();
-  for (const text of unsettled()) world.problem(text);
+  for (const text of [...unsettled(), ...(await invariants.unlisted(peer))]) world.problem(text);
 }

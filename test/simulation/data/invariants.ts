@@ -7,6 +7,7 @@
  * | `erased` | data is erased only after its deletion and the trash time, or early on a full disk, or by `trash purge` |
  * | `reclaimed` | data leaves its volume only after a deletion that can have reached a majority |
  * | `claim` | a claim that nobody deleted stays bound to its data; the loser of a conflict is retained, listed and out of use |
+ * | `listed` | data that no PersistentVolume refers to is in the trash list, and data that one refers to is not |
  * | `job` | a Job is not Failed, on any peer, if its pods ran undisturbed |
  * | `lock` | at most one candidate leads at a time; checked in `locks.ts` |
  * | `rotation` | a key rotation locks nobody out, and finishes or says what it waits for; checked in `rotation.ts` |
@@ -75,8 +76,8 @@ export class Invariants {
   }
 
   /**
-   * A worker provisioned it through a minority, all of which was then removed by force, and the objects with it. The data must
-   * still stay on the worker's disk, which `reclaimed` and `erased` check.
+   * A worker provisioned it through a minority, all of which was then removed by force, and the objects with it. No claim can
+   * be bound to it, but the data must stay on the worker's disk and be listed, which `reclaimed`, `erased` and `listed` check.
    */
   private isOrphanedByForce({ machine, volume }: Data): boolean {
     const peers = [...(this.knownTo.get(`${machine}/${volume}`) ?? [])];
@@ -128,6 +129,22 @@ export class Invariants {
     if (pods.some((pod) => ledger.mayBeEvicted(pod) || ledger.deletionsOf(pod).length > 0)) return;
     if (pods.some((pod) => this.ran.has(pod)))
       this.onProblem(`job: ${namespace}/${name} is Failed, but its pod ran undisturbed`);
+  }
+
+  /** Asks every machine for its trash list, once the cluster is settled. */
+  async unlisted(peer: SimPeer): Promise<string[]> {
+    const problems: string[] = [];
+    for (const { id } of [...this.ledger.members, ...this.cluster.workers]) {
+      const listed = new Set((await this.cluster.trashOf(id)?.entries())?.map((entry) => entry.id));
+      for (const name of this.cluster.machineOf(id).volumes.contents.keys()) {
+        const volume = findAt<PersistentVolume>(peer, PERSISTENTVOLUMES, '', name);
+        const hasObject = volume !== undefined && nodesOfVolume(volume).includes(id);
+        if (hasObject && listed.has(name)) problems.push(`listed: ${name} on ${id} is in use, but in the trash list`);
+        if (!hasObject && !listed.has(name))
+          problems.push(`listed: ${name} on ${id} has no PersistentVolume, and is not in the trash list`);
+      }
+    }
+    return problems;
   }
 
   /** What must hold once all faults are repaired and the controllers have caught up. */

@@ -30,6 +30,10 @@ export function eventOf(
       const message = `${data} is in ${trash} for up to ${days} ${days === 1 ? 'day' : 'days'}. ${advice}`;
       return { type: 'Normal', reason: 'VolumeTrashed', message };
     }
+    case 'unreferenced': {
+      const message = `${data} is on node ${node}, but nothing uses it. ${note ? `${note} ` : ''}${advice}`;
+      return { type: 'Warning', reason: 'VolumeUnreferenced', message };
+    }
     case 'threatened': {
       const when = `unless the full volume pool gets room within ${FULL_GRACE_MS / 60_000} minutes`;
       const message = `${data} will be erased from ${trash} ${when}. ${advice}`;

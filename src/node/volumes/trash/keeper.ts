@@ -1,32 +1,35 @@
-/** Runs the trash of this node: erases what is due, and reports what it holds in Events and metrics. */
+/**
+ * Runs the trash of this node: erases what is due, and reports what it holds in Events and metrics.
+ * Administrators also see and handle unreferenced volumes here, as if they were entries.
+ */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Counter, Gauge, Metrics } from '../../../base/metrics.js';
 import type { ListedTrash } from '../../../api/storage/trash.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
-import type { Lister } from '../../../client/informer.js';
 import { eventOf } from './events.js';
 import { originOf } from './origin.js';
 import type { Entry } from './purge-plan.js';
-import type { TrashDisk } from './trash-disk.js';
 import { Trash, type TrashChange } from './trash.js';
+import { findUnreferenced, UNREFERENCED, type UnreferencedDeps } from './unreferenced.js';
 
-export interface TrashKeeperDeps {
+export interface TrashKeeperDeps extends UnreferencedDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly events: EventRecorder;
-  readonly disk: TrashDisk;
-  readonly volumes: Lister<PersistentVolume>;
 }
 
 const MAINTAIN_MS = 5_000;
+/** An unreferenced volume gets an Event when two searches in a row find it. */
+const SEARCH_MS = 60_000;
 /** After a failure, such as a pool that cannot be mounted. */
 const RETRY_MS = 60_000;
 /** A list waits this long for the sizes of new entries. */
 const MEASURE_WAIT_MS = 3_000;
+
+const isInPlace = ({ id, volume, reason }: Entry) => reason === UNREFERENCED && id === volume;
 
 export class TrashKeeper implements Service {
   readonly name = 'volumes/trash';
@@ -39,6 +42,9 @@ export class TrashKeeper implements Service {
   private measuring: Promise<void> | undefined;
   private isBusy = false;
   private retryAtMs = -Infinity;
+  private searchAtMs = -Infinity;
+  /** By id: what the last search found, and how many searches in a row did. */
+  private unreferenced = new Map<string, { readonly entry: Entry; readonly searches: number }>();
 
   constructor(
     private readonly deps: TrashKeeperDeps,
@@ -73,8 +79,23 @@ export class TrashKeeper implements Service {
     });
   }
 
+  /** The entries of the trash, and the unreferenced volumes. */
+  async entries(): Promise<Entry[]> {
+    return [...(await this.trash.list()), ...(await findUnreferenced(this.deps, this.node))];
+  }
+
+  /** As {@link Trash.restore}. */
+  async restore(id: string, volume: string, bytes: number): Promise<boolean> {
+    return this.trash.restore(await this.inTrash(id), volume, bytes);
+  }
+
+  /** As {@link Trash.purge}. */
+  async purge(id: string): Promise<boolean> {
+    return this.trash.purge(await this.inTrash(id));
+  }
+
   async list(): Promise<ListedTrash[]> {
-    const entries = await this.trash.list();
+    const entries = await this.entries();
     await new Promise<void>((resolve) => {
       const cancel = this.deps.clock.timer(MEASURE_WAIT_MS, resolve);
       void this.measure(entries).then(cancel).then(resolve);
@@ -91,13 +112,33 @@ export class TrashKeeper implements Service {
     });
   }
 
+  /** Moves an unreferenced volume to the trash and returns its id there. Any other id stays as it is. */
+  private async inTrash(id: string): Promise<string> {
+    const entry = (await this.entries()).find((one) => one.id === id);
+    if (!entry || !isInPlace(entry)) return id;
+    return (await this.trash.put(entry.volume, entry))?.id ?? id;
+  }
+
+  private async search(): Promise<void> {
+    const nowMs = this.deps.clock.monotonicMs();
+    if (nowMs < this.searchAtMs) return;
+    this.searchAtMs = nowMs + SEARCH_MS;
+    const found = (await findUnreferenced(this.deps, this.node)).map((entry) => ({
+      entry,
+      searches: (this.unreferenced.get(entry.id)?.searches ?? 0) + 1,
+    }));
+    this.unreferenced = new Map(found.map((one) => [one.entry.id, one]));
+    for (const { entry, searches } of found) if (searches === 2) this.report({ type: 'unreferenced', entry });
+  }
+
   private async maintain(): Promise<void> {
     const { clock, log } = this.deps;
     if (this.isBusy || clock.monotonicMs() < this.retryAtMs) return;
     this.isBusy = true;
     try {
       await this.trash.maintain();
-      const entries = await this.trash.list();
+      await this.search();
+      const entries = [...(await this.trash.list()), ...[...this.unreferenced.values()].map(({ entry }) => entry)];
       void this.measure(entries);
       for (const cause of ['deleted', 'set-aside']) {
         const sizes = entries.filter((entry) => entry.cause === cause).map(({ id }) => this.sizes.get(id) ?? 0);
@@ -120,7 +161,8 @@ export class TrashKeeper implements Service {
       for (const id of this.sizes.keys()) if (!ids.has(id)) this.sizes.delete(id);
       for (const entry of entries) {
         if (this.sizes.has(entry.id)) continue;
-        const size = await this.trash.usedBytes(entry).catch((error: unknown) => {
+        const counted = isInPlace(entry) ? this.deps.disk.volumeBytes(entry.volume) : this.trash.usedBytes(entry);
+        const size = await counted.catch((error: unknown) => {
           this.deps.log.warn('failed to measure an entry of the trash', { id: entry.id, error: errorText(error) });
           return undefined;
         });
@@ -133,6 +175,8 @@ export class TrashKeeper implements Service {
   /** On the Node, because the claim is usually gone. The owner of a claim that lives on is told too. */
   private report(change: TrashChange): void {
     const { node } = this;
+    // It is on its way to being restored or purged.
+    if (change.type === 'put' && change.entry.reason === UNREFERENCED) return;
     const { type, reason, message } = eventOf(change, node, this.trash.retentionMs);
     if (change.type === 'purged') this.purged.inc({ reason: change.reason });
     const { events } = this.deps;

@@ -13,7 +13,7 @@ import { renameForGood, syncDirectory } from '../../../base/directories.js';
 import { errorText } from '../../../base/log.js';
 import { isTrashId, parseTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';
 import type { MachinePool } from '../pool/machine-pool.js';
-import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
+import { checkVolumeName, isVolumeName, PoolError } from '../pool/volume-pool.js';
 import { eraseDirectory, eraseSubvolume, GOING } from './erase.js';
 import type { Area, Room, StoredEntry, TrashDisk } from './trash-disk.js';
 
@@ -39,9 +39,22 @@ export class PoolTrashDisk implements TrashDisk {
     }
   }
 
+  async volumes(): Promise<string[]> {
+    const names: string[] = [];
+    for (const area of await this.areas())
+      names.push(...(await readdir(await this.pool.directoryOf(area)).catch(ifMissing<string[]>([]))));
+    return [...new Set(names)].filter(isVolumeName);
+  }
+
+  async volumeBytes(volume: string): Promise<number> {
+    const path = await this.pool.find(volume);
+    if (path === undefined) throw new PoolError('ERR_POOL', `there is no volume ${volume} on this machine`);
+    return this.bytesAt(path.startsWith(this.pool.mount) ? 'btrfs' : 'plain', path);
+  }
+
   async load(): Promise<StoredEntry[]> {
     const entries: StoredEntry[] = [];
-    for (const area of (await this.pool.hasBtrfs()) ? (['plain', 'btrfs'] as const) : (['plain'] as const)) {
+    for (const area of await this.areas()) {
       const directory = await this.pool.directoryOf(area);
       const names = await readdir(directory).catch(ifMissing<string[]>([]));
       const idsWith = (prefix: string) =>
@@ -125,7 +138,14 @@ export class PoolTrashDisk implements TrashDisk {
   }
 
   async usedBytes(area: Area, id: string): Promise<number> {
-    const path = await this.pathOf(area, id);
+    return this.bytesAt(area, await this.pathOf(area, id));
+  }
+
+  private async areas(): Promise<Area[]> {
+    return (await this.pool.hasBtrfs()) ? ['plain', 'btrfs'] : ['plain'];
+  }
+
+  private async bytesAt(area: Area, path: string): Promise<number> {
     if (area === 'btrfs') {
       // Quotas count only what is committed.
       await this.btrfs('filesystem', 'sync', path);

@@ -15,14 +15,14 @@ import type { Entry } from './purge-plan.js';
 export interface TrashServerDeps {
   readonly client: Client;
   readonly node: string;
-  readonly keeper: Pick<TrashKeeper, 'list' | 'trash'>;
+  readonly keeper: Pick<TrashKeeper, 'list' | 'entries' | 'restore' | 'purge'>;
 }
 
 export function trashHandlers(deps: TrashServerDeps): NodeHandlers {
   const { keeper, node } = deps;
   async function change(id: string, act: (entry: Entry) => Promise<boolean>) {
     if (!isTrashId(id)) throw badRequest('this is not the id of an entry');
-    const entry = (await keeper.trash.list()).find((one) => one.id === id);
+    const entry = (await keeper.entries()).find((one) => one.id === id);
     if (!entry || !(await act(entry)))
       throw new ApiError(404, 'NotFound', `the trash of node ${node} has no entry ${id}`);
     return { id };
@@ -30,7 +30,7 @@ export function trashHandlers(deps: TrashServerDeps): NodeHandlers {
   return {
     'trash.list': async () => ({ items: await keeper.list() }),
     'trash.restore': (target) => change(target.id, (entry) => restore(deps, entry, target)),
-    'trash.purge': ({ id }) => change(id, () => keeper.trash.purge(id)),
+    'trash.purge': ({ id }) => change(id, () => keeper.purge(id)),
   };
 }
 
@@ -52,5 +52,5 @@ async function restore(
     throw refuse('keeps copies, but the data is a plain directory');
   if (!allowsNode(storageClass, (await client.get(NODES, '', node)).metadata.labels))
     throw refuse(`does not allow node ${node}`);
-  return keeper.trash.restore(entry.id, nameFor(claim), requestOf(claim).value);
+  return keeper.restore(entry.id, nameFor(claim), requestOf(claim).value);
 }

@@ -24,6 +24,10 @@ export interface Room extends Space {
 export interface TrashDisk {
   /** Where a volume is, and whether it has no files. Undefined when this machine does not have it. */
   inspect(volume: string): Promise<{ readonly area: Area; readonly isEmpty: boolean } | undefined>;
+  /** The names of this machine's volumes. */
+  volumes(): Promise<string[]>;
+  /** The size of the files in a volume. */
+  volumeBytes(volume: string): Promise<number>;
   /** The entries that have data. Also cleans up after a crash, so nothing else may run at the same time. */
   load(): Promise<StoredEntry[]>;
   /** Writes or replaces a record, atomically and durably. */

@@ -27,7 +27,7 @@ export interface Disposal {
 }
 
 export type TrashChange =
-  | { readonly type: 'put' | 'restored' | 'threatened'; readonly entry: Entry }
+  | { readonly type: 'put' | 'restored' | 'threatened' | 'unreferenced'; readonly entry: Entry }
   | { readonly type: 'purged'; readonly entry: Entry; readonly reason: PurgeReason | 'Requested' };
 
 export interface TrashDeps {
@@ -45,6 +45,8 @@ const SAVE_AGE_MS = 3_600_000;
 /** Volumes with these prefixes hold a second copy of data while it is unpacked or tested. */
 const SCRATCH_PREFIXES = ['loading-', 'trial-'];
 const MAX_NOTE_LENGTH = 1_000;
+
+export const isScratch = (volume: string): boolean => SCRATCH_PREFIXES.some((prefix) => volume.startsWith(prefix));
 
 interface Held {
   /** With the age that it had at `sinceMs`. */
@@ -91,8 +93,7 @@ export class Trash {
 
   /** Erases a scratch volume (`loading-…` or `trial-…`) at once. Nothing happens if there is none. */
   async eraseScratch(volume: string): Promise<void> {
-    if (!SCRATCH_PREFIXES.some((prefix) => volume.startsWith(prefix)))
-      throw new PoolError('ERR_POOL', `${volume} is not a scratch volume`);
+    if (!isScratch(volume)) throw new PoolError('ERR_POOL', `${volume} is not a scratch volume`);
     await this.deps.disk.eraseVolume(volume);
     this.unsettled.add('btrfs');
   }
