@@ -6,7 +6,7 @@ const TRASH = 'src/node/volumes/trash/';
 
 const ERASING = [
   /\bpool\.remove\(/,
-  /\b(?:eraseSubvolume|eraseDirectory|eraseVolume|snapshotRemover)\(/,
+  /\b(?:eraseSubvolume|eraseDirectory|eraseVolume|subvolumes\.erase)\(/,
   /'subvolume',\s*'delete'/,
   /\b(?:snapshots|snapshots\(\)\))\.(?:forget|forgetAll|remove)\(/,
 ];
@@ -21,7 +21,7 @@ const ALLOWED = {
   'src/node/volumes/replicated/replicated-volumes.ts': [6, 'temporary snapshots, and older ones of data in the trash'],
   'src/node/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
   'src/node/volumes/replicated/outgoing-clones.ts': [1, 'temporary snapshots'],
-  'src/node/volumes/replicated/subvolumes.ts': [1, '`snapshotRemover` itself'],
+  'src/node/volumes/subvolumes/subvolumes.ts': [1, '`erase` itself'],
   'src/federation/volumes/copy-store.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
   'src/installation/data-directory.ts': [1, 'the whole data directory, which an administrator has confirmed'],
 };

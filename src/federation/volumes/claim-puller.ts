@@ -4,8 +4,9 @@ import { errorText, type Logger } from '../../base/log.js';
 import { uuid, type Random } from '../../base/random.js';
 import { NodeCallError } from '../../client/node-calls/calls.js';
 import type { DataScope } from '../protection/data.js';
+import { UNUSABLE_STREAM } from '../../node/volumes/subvolumes/receiver.js';
 import { differenceOf, SEND, TAKE, type Source } from './messages.js';
-import { UNUSABLE_STREAM, type ClaimName, type CopyNodes, type Difference } from './node-protocol.js';
+import type { ClaimName, CopyNodes, Difference } from './node-protocol.js';
 
 export interface ClaimPullerDeps {
   readonly clock: Clock;

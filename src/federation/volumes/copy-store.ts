@@ -12,14 +12,12 @@ import type { Readable } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
 import { renameForGood } from '../../base/directories.js';
 import type { Random } from '../../base/random.js';
-import { runOrThrow, type Command } from '../../host/command.js';
+import type { Command } from '../../host/command.js';
 import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
 import type { MachinePool } from '../../node/volumes/pool/machine-pool.js';
 import { checkVolumeName } from '../../node/volumes/pool/volume-pool.js';
-import { sendSnapshot, snapshotRemover } from '../../node/volumes/replicated/subvolumes.js';
-import { writeBack } from '../../node/volumes/write-back.js';
 import type { Disposal, Trash } from '../../node/volumes/trash/trash.js';
-import { receiveConfined } from './confined-receiver.js';
+import { Subvolumes } from '../../node/volumes/subvolumes/subvolumes.js';
 import { isSnapshotId, type ClaimName, type CopyOperations, type Difference, type Take } from './node-protocol.js';
 
 export interface CopyStoreDeps {
@@ -53,8 +51,6 @@ const DROPPED: Disposal = {
 };
 
 const INDEX = 'index.json';
-const TIMEOUT_MS = 60_000;
-const NEVER = new AbortController().signal;
 
 function pathIn(directory: string, id: string): string {
   if (!isSnapshotId(id)) throw new Error(`invalid snapshot id ${JSON.stringify(id)}`);
@@ -64,10 +60,10 @@ function pathIn(directory: string, id: string): string {
 export class CopyStore implements CopyOperations {
   private readonly turns = new KeyedMutex();
   private readonly receptions = new Map<string, AbortController>();
-  private readonly remove: (path: string) => Promise<void>;
+  private readonly subvolumes: Subvolumes;
 
   constructor(private readonly deps: CopyStoreDeps) {
-    this.remove = snapshotRemover(deps.command);
+    this.subvolumes = new Subvolumes(deps.command, deps.pool.mount);
   }
 
   /** Newest first. Throws on a machine that cannot keep copies. */
@@ -88,10 +84,10 @@ export class CopyStore implements CopyOperations {
       if (isFinal && state === 'used') throw new Error('a pod still has the volume');
       const base = have.flatMap((one) => entries.find((entry) => entry.id === one) ?? []).at(0);
       if (entries.some((entry) => entry.id === id)) return { id, base: base?.id };
-      if (base && !isFinal && !(await this.differs(source, pathIn(directory, base.id))))
+      if (base && !isFinal && !(await this.subvolumes.differs(source, pathIn(directory, base.id))))
         return { id: base.id, base: base.id };
       const takenMs = clock.nowMs();
-      await this.btrfs('subvolume', 'snapshot', '-r', source, pathIn(directory, id));
+      await this.subvolumes.take(source, pathIn(directory, id));
       await this.keepOnly(directory, [{ id, takenMs }, ...(base ? [base] : [])]);
       return { id, base: base?.id };
     });
@@ -101,7 +97,7 @@ export class CopyStore implements CopyOperations {
     const directory = this.directoryOf(name);
     const ids = (await readIndex(directory)).map((entry) => entry.id);
     if (![id, base ?? id].every((one) => ids.includes(one))) throw new Error('the snapshot is no longer there');
-    return sendSnapshot(pathIn(directory, id), base === undefined ? undefined : pathIn(directory, base), NEVER);
+    return this.subvolumes.send(pathIn(directory, id), base === undefined ? undefined : pathIn(directory, base));
   }
 
   /** The new snapshot replaces all others, once it is on disk. */
@@ -112,12 +108,18 @@ export class CopyStore implements CopyOperations {
       if (ids.includes(id)) throw new Error('the snapshot is here already');
       if (base !== undefined && !ids.includes(base)) throw new Error('the base of the copy is not here');
       const path = pathIn(directory, id);
-      const { pool, root } = await this.deps.pool.btrfs();
-      await pool.checkRoom(bytes);
-      const baseUuid = base === undefined ? undefined : await this.uuidOf(pathIn(directory, base));
+      const { clock, random, pool } = this.deps;
+      await (await pool.btrfs()).pool.checkRoom(bytes);
+      const baseUuid = base === undefined ? undefined : await this.subvolumes.uuidOf(pathIn(directory, base));
       try {
-        await receiveConfined(this.deps, { root, directory, name: id, baseUuid, volumeBytes: bytes, signal }, content);
-        await writeBack(this.deps.command, path);
+        await this.subvolumes.receive(path, content, {
+          trust: 'linked',
+          clock,
+          bytes,
+          signal,
+          uuid: random.bytes(16),
+          baseUuid,
+        });
       } catch (error) {
         await this.sweep(directory, entries);
         throw error;
@@ -165,7 +167,7 @@ export class CopyStore implements CopyOperations {
   private async setAside(name: ClaimName, entry: Entry | undefined, disposal: Disposal): Promise<void> {
     if (!entry) return;
     const path = pathIn(this.directoryOf(name), entry.id);
-    if ((await this.show(path)).get('Received UUID')?.length !== 36) return;
+    if (!(await this.subvolumes.isReceived(path))) return;
     const claim = { namespace: name.namespace, name: name.claim };
     await this.deps.trash.putSnapshot(path, name.claim, { ...disposal, claim });
   }
@@ -182,7 +184,7 @@ export class CopyStore implements CopyOperations {
   ): Promise<T> {
     const directory = this.directoryOf(name);
     const own = new AbortController();
-    this.receptions.get(directory)?.abort(new Error('another request for the claim has arrived'));
+    this.receptions.get(directory)?.abort(new Error('the copy was aborted: another request for the claim has arrived'));
     this.receptions.set(directory, own);
     try {
       return await this.turns.take(directory, async () => {
@@ -207,33 +209,9 @@ export class CopyStore implements CopyOperations {
   /** Fails for a snapshot that is still being sent, so that those cannot pile up. */
   private async sweep(directory: string, entries: readonly Entry[]): Promise<void> {
     for (const id of await readdir(directory)) {
-      if (isSnapshotId(id) && !entries.some((entry) => entry.id === id)) await this.remove(join(directory, id));
+      if (isSnapshotId(id) && !entries.some((entry) => entry.id === id))
+        await this.subvolumes.erase(join(directory, id));
     }
-  }
-
-  private async differs(volume: string, snapshot: string): Promise<boolean> {
-    // What is not committed yet does not show.
-    await this.btrfs('filesystem', 'sync', volume);
-    const [now, then] = await Promise.all([this.show(volume), this.show(snapshot)]);
-    const isOfVolume = now.has('UUID') && then.get('Parent UUID') === now.get('UUID');
-    return !(isOfVolume && Number(now.get('Generation')) <= Number(then.get('Gen at creation')));
-  }
-
-  /** What `btrfs receive` finds the subvolume by. */
-  private async uuidOf(snapshot: string): Promise<Uint8Array> {
-    const fields = await this.show(snapshot);
-    const uuid = [fields.get('Received UUID'), fields.get('UUID')].find((text) => text?.length === 36);
-    if (uuid === undefined) throw new Error(`btrfs shows no UUID for ${snapshot}`);
-    return Buffer.from(uuid.replaceAll('-', ''), 'hex');
-  }
-
-  private async show(subvolume: string): Promise<ReadonlyMap<string, string>> {
-    const lines = (await this.btrfs('subvolume', 'show', subvolume)).split('\n').map((line) => line.split(':'));
-    return new Map(lines.map(([key = '', value = '']) => [key.trim(), value.trim()]));
-  }
-
-  private btrfs(...args: readonly string[]): Promise<string> {
-    return runOrThrow(this.deps.command, 'btrfs', args, { timeoutMs: TIMEOUT_MS });
   }
 }
 

@@ -1,9 +1,6 @@
 /** What a peer asks of the node that has a protected volume or its copy. See `copy-store.ts` for each operation. */
 import type { Readable } from 'node:stream';
 
-/** The code of the error when btrfs cannot apply a stream. */
-export const UNUSABLE_STREAM = 'ERR_STREAM_UNUSABLE';
-
 export interface ClaimName {
   readonly namespace: string;
   readonly claim: string;

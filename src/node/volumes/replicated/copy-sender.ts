@@ -6,7 +6,7 @@ import type { Node } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import type { CopyTracker } from './copy-tracker.js';
 import { isNotReadyFor } from './copy-plan.js';
-import { TRANSFER_MS } from './pace.js';
+import { TRANSFER_MS } from '../subvolumes/pace.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { SnapshotStore } from './replica-disk.js';
 import { isNoRoom, type CopyTransport } from './transfer.js';

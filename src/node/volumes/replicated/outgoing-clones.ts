@@ -5,27 +5,22 @@
 import { mkdir, readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
-import { runOrThrow, type Command } from '../../../host/command.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
+import type { Subvolumes } from '../subvolumes/subvolumes.js';
 import { numberText, type SnapshotNumber } from './snapshot-number.js';
-import { sendSnapshot, snapshotRemover } from './subvolumes.js';
 
 /** Below the root of the pool's btrfs. */
 export const OUTGOING = 'outgoing';
-const OPTIONS = { timeoutMs: 60_000 };
-const NEVER = new AbortController().signal;
 
 export class OutgoingClones {
   private readonly directory: string;
-  private readonly delete: (path: string) => Promise<void>;
   private serial = 0;
 
   constructor(
-    private readonly command: Command,
+    private readonly subvolumes: Subvolumes,
     private readonly root: string,
   ) {
     this.directory = join(root, OUTGOING);
-    this.delete = snapshotRemover(command);
   }
 
   /** Also removes what was being sent when the agent ended. */
@@ -43,18 +38,17 @@ export class OutgoingClones {
     const remove = () => this.remove(directory).catch(onLeft);
     await mkdir(directory);
     try {
-      const source = join(this.root, 'volumes', volume);
-      await runOrThrow(this.command, 'btrfs', ['subvolume', 'snapshot', '-r', source, path], OPTIONS);
+      await this.subvolumes.take(join(this.root, 'volumes', volume), path);
     } catch (error) {
       await remove();
       throw error;
     }
     // The kernel does not delete a snapshot that is still being sent.
-    return sendSnapshot(path, undefined, NEVER, () => void remove());
+    return this.subvolumes.send(path, undefined, undefined, () => void remove());
   }
 
   private async remove(directory: string): Promise<void> {
-    for (const name of await readdir(directory)) await this.delete(join(directory, name));
+    for (const name of await readdir(directory)) await this.subvolumes.erase(join(directory, name));
     await rmdir(directory);
   }
 }

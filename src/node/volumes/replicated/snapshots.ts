@@ -1,49 +1,25 @@
 /**
  * The snapshots of replicated volumes on one machine's btrfs: those made here, in `snapshots/`, and those that others sent, in `copies/`. A
  * sent one has the ending `.done` once it is complete; whatever has not is the remains of a transfer that was broken off.
- *
- * `btrfs send` and `receive` stream; all else goes through the launcher.
  */
-import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
+import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { Transform, type Readable } from 'node:stream';
-import { runOrThrow, type Command } from '../../../host/command.js';
-import type { Cancel, Clock } from '../../../base/clock.js';
+import type { Readable } from 'node:stream';
+import type { Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { KeyedMutex } from '../keyed-mutex.js';
-import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
-import { writeBack } from '../write-back.js';
+import { checkVolumeName } from '../pool/volume-pool.js';
+import type { Sender, Untrusted } from '../subvolumes/receiver.js';
+import { Subvolumes } from '../subvolumes/subvolumes.js';
 import { OutgoingClones } from './outgoing-clones.js';
-import { paced, STALL_MS } from './pace.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
-import { receiveThrough, sendSnapshot, snapshotRemover } from './subvolumes.js';
-import { checkedStream, confinedReceive, foreignUuids } from './untrusted-stream.js';
 
-const TIMEOUT_MS = 60_000;
 const DONE = '.done';
 /** Snapshots of a volume that stay: the last one sent, and the one before in case that did not arrive. */
 const KEPT = 2;
-/** Copies leave so much of the pool free, or so many bytes if that is less; small ones are always tried. */
-const SPARED_SHARE = 0.1;
-const SPARED_BYTES = 2 ** 30;
-const SMALL_BYTES = 4 * 2 ** 20;
-/** A worker's copy may take so many times the size of its volume, and so many bytes more: btrfs reserves more than it writes. */
-const QUOTA_FACTOR = 2;
-const QUOTA_SLACK_BYTES = 32 * 2 ** 20;
-const CREATION_POLL_MS = 10;
 
 /** What it takes to receive a copy from a worker, which is not trusted. */
-export interface FromWorker {
-  readonly clock: Pick<Clock, 'sleep' | 'timer'>;
-  /** The size of the volume. */
-  readonly bytes: number;
-}
-
-interface Confinement extends FromWorker {
-  readonly volume: string;
-  readonly path: string;
-  readonly abort: AbortController;
-}
+export type FromWorker = Omit<Untrusted, 'signal'>;
 
 interface Found {
   readonly number: SnapshotNumber;
@@ -58,19 +34,17 @@ export class Snapshots {
   /** By volume, the newest copy that a worker sends. */
   private readonly fromWorkers = new Map<string, AbortController>();
   private readonly turns = new KeyedMutex();
-  /** Of all copies: those that come at the same time share the room. */
-  private bytesReceived = 0;
-  private readonly delete: (path: string) => Promise<void>;
+  private readonly subvolumes: Subvolumes;
 
   /** @param root of the btrfs that also holds the volumes, in `volumes/`. */
   constructor(
-    private readonly command: Command,
+    command: Command,
     private readonly root: string,
   ) {
     this.own = join(root, 'snapshots');
     this.received = join(root, 'copies');
-    this.delete = snapshotRemover(command);
-    this.clones = new OutgoingClones(command, root);
+    this.subvolumes = new Subvolumes(command, root);
+    this.clones = new OutgoingClones(this.subvolumes, root);
   }
 
   /** Also removes what was on its way when the agent ended. */
@@ -101,26 +75,20 @@ export class Snapshots {
     checkVolumeName(as);
     const path = join(this.own, `${as}@${numberText(number)}`);
     if (await exists(path)) return;
-    await this.btrfs('subvolume', 'snapshot', '-r', join(this.root, 'volumes', volume), path);
+    await this.subvolumes.take(join(this.root, 'volumes', volume), path);
   }
 
   /** Gives a snapshot a second name and number. */
   async duplicate(volume: string, number: SnapshotNumber, as: string, asNumber: SnapshotNumber): Promise<void> {
     checkVolumeName(as);
     const path = join(this.own, `${as}@${numberText(asNumber)}`);
-    await this.btrfs('subvolume', 'snapshot', '-r', await this.pathOf(volume, number), path);
+    await this.subvolumes.take(await this.pathOf(volume, number), path);
   }
 
   /** Whether anything was written to the volume since a snapshot of it was taken here. */
   async hasChanged(volume: string, since: SnapshotNumber): Promise<boolean> {
     const snapshot = join(this.own, `${volume}@${numberText(since)}`);
-    if (!(await exists(snapshot))) return true;
-    const path = join(this.root, 'volumes', volume);
-    // What is not committed yet does not show. Where there is nothing to commit, this costs nothing.
-    await this.btrfs('filesystem', 'sync', path);
-    const written = /^[ \t]*Generation:\s*(\d+)/m.exec(await this.btrfs('subvolume', 'show', path))?.[1];
-    const taken = /^[ \t]*Gen at creation:\s*(\d+)/m.exec(await this.btrfs('subvolume', 'show', snapshot))?.[1];
-    return written === undefined || taken === undefined || BigInt(written) > BigInt(taken);
+    return !(await exists(snapshot)) || this.subvolumes.differs(join(this.root, 'volumes', volume), snapshot);
   }
 
   async pathOf(volume: string, number: SnapshotNumber): Promise<string> {
@@ -142,8 +110,8 @@ export class Snapshots {
     if (!kept) throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
     // Its name goes along: with the ending of a copy it would count as complete there from the first byte on.
     const path = join(this.own, basename(kept, DONE));
-    if (path !== kept) await this.btrfs('subvolume', 'snapshot', '-r', kept, path);
-    return sendSnapshot(path, base && pathOf(base), signal);
+    if (path !== kept) await this.subvolumes.take(kept, path);
+    return this.subvolumes.send(path, base && pathOf(base), signal);
   }
 
   /**
@@ -159,15 +127,13 @@ export class Snapshots {
   ): Promise<void> {
     checkVolumeName(volume);
     const path = join(this.received, `${volume}@${numberText(number)}`);
-    if (!fromWorker) return this.keep(path, content, isWanted, () => this.receiveFromPeer(content));
+    if (!fromWorker) return this.keep(path, content, isWanted, { trust: 'peer' });
     const abort = new AbortController();
     this.fromWorkers.get(volume)?.abort(new Error(`another copy of ${volume} is arriving`));
     this.fromWorkers.set(volume, abort);
-    const confinement = { ...fromWorker, volume, path, abort };
+    const sender: Sender = { ...fromWorker, trust: 'worker', volume, signal: abort.signal };
     try {
-      await this.turns.take(volume, () =>
-        this.keep(path, content, isWanted, () => this.receiveFromWorker(content, confinement)),
-      );
+      await this.turns.take(volume, () => this.keep(path, content, isWanted, sender));
     } finally {
       if (this.fromWorkers.get(volume) === abort) this.fromWorkers.delete(volume);
     }
@@ -177,7 +143,7 @@ export class Snapshots {
     path: string,
     content: Readable,
     isWanted: () => boolean | Promise<boolean>,
-    receive: () => Promise<void>,
+    sender: Sender,
   ): Promise<void> {
     if (await exists(`${path}${DONE}`)) {
       content.resume();
@@ -188,9 +154,7 @@ export class Snapshots {
     this.receiving.add(name);
     try {
       if (await exists(path)) await this.delete(path);
-      await receive();
-      // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
-      await writeBack(this.command, path);
+      await this.subvolumes.receive(path, content, sender);
       if (!(await isWanted())) throw new Error(`${name} is no longer needed`);
       await renameForGood(path, `${path}${DONE}`);
     } catch (error) {
@@ -199,55 +163,6 @@ export class Snapshots {
     } finally {
       this.receiving.delete(name);
     }
-  }
-
-  private async receiveFromPeer(content: Readable): Promise<void> {
-    await receiveThrough(content, [await this.whileThereIsRoom()], ['btrfs', 'receive', '-q', '-e', this.received]);
-  }
-
-  /** The stream may create that snapshot and touch nothing else. The kernel's quota also counts metadata, and what the parent has. */
-  private async receiveFromWorker(
-    content: Readable,
-    { volume, path, clock, bytes, abort }: Confinement,
-  ): Promise<void> {
-    const foreign = foreignUuids(await this.btrfs('subvolume', 'list', '-u', '-R', this.root), volume);
-    const room = await this.whileThereIsRoom();
-    const mountPoint = join(this.root, 'confined');
-    await mkdir(mountPoint, { recursive: true, mode: 0o700 });
-    abort.signal.throwIfAborted();
-    const checked: Transform = checkedStream(basename(path), foreign, async () => {
-      while (!checked.destroyed && !(await exists(path))) await clock.sleep(CREATION_POLL_MS);
-      if (checked.destroyed) return;
-      await this.btrfs('qgroup', 'limit', String(Math.ceil(QUOTA_FACTOR * bytes + QUOTA_SLACK_BYTES)), path);
-    });
-    // A complete stream can still make btrfs wait for ever, at a named pipe.
-    let cancel: Cancel | undefined;
-    const pace = paced(clock).once('end', () => {
-      cancel = clock.timer(STALL_MS, () => abort.abort(new Error('btrfs receive does not end')));
-    });
-    try {
-      await receiveThrough(content, [pace, room, checked], confinedReceive(this.received, mountPoint), abort.signal);
-    } finally {
-      cancel?.();
-    }
-    // Snapshots of it would inherit the limit, also after the volume has grown.
-    await this.btrfs('qgroup', 'limit', 'none', path);
-  }
-
-  /** Passes bytes on, and fails before they take the last room from the volumes of this machine. */
-  private async whileThereIsRoom(): Promise<Transform> {
-    // Counted here: btrfs does not tell of what it has not written yet.
-    const { bavail, blocks, bsize } = await statfs(this.root);
-    const limit = this.bytesReceived + bavail * bsize - Math.min(blocks * bsize * SPARED_SHARE, SPARED_BYTES);
-    let own = 0;
-    return new Transform({
-      transform: (chunk: Buffer, _encoding, done) => {
-        own += chunk.length;
-        this.bytesReceived += chunk.length;
-        const isFull = own > SMALL_BYTES && this.bytesReceived > limit;
-        done(isFull ? new PoolError('ERR_POOL_FULL', 'not enough free space for a copy on this machine') : null, chunk);
-      },
-    });
   }
 
   /** Removes all but the newest of a volume, and remains of transfers. `keep`: also those that others still need. */
@@ -295,8 +210,8 @@ export class Snapshots {
     return found;
   }
 
-  private btrfs(...args: readonly string[]): Promise<string> {
-    return runOrThrow(this.command, 'btrfs', args, { timeoutMs: TIMEOUT_MS });
+  private delete(path: string): Promise<void> {
+    return this.subvolumes.erase(path);
   }
 }
 

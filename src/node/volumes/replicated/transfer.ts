@@ -3,7 +3,7 @@ import { pipeline, type Readable } from 'node:stream';
 import type { Caller } from '../../../api/node-calls/method.js';
 import type { Clock } from '../../../base/clock.js';
 import type { NodeCalls, NodeHandlers } from '../../../client/node-calls/calls.js';
-import { paced } from './pace.js';
+import { paced } from '../subvolumes/pace.js';
 import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 /** Each runs a `btrfs send`. A node provisions four volumes at a time. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { request } from 'node:http';
 import { PassThrough } from 'node:stream';
-import { paced, STALL_MS, TRANSFER_MS } from '../../../../../src/node/volumes/replicated/pace.js';
+import { paced, STALL_MS, TRANSFER_MS } from '../../../../../src/node/volumes/subvolumes/pace.js';
 import {
   CopyTransport,
   MAX_FETCHES_PER_WORKER,

@@ -1,8 +1,7 @@
 /**
- * Receiving a send stream from a worker. `btrfs receive` runs as root and does what the stream says, so by itself it would let the
- * sender write to any file of this machine. Two things confine it to the one new snapshot: every path in the stream is checked, and the
- * file system is mounted so that symbolic links and device files, which a volume may hold, lead nowhere. A stream also names
- * subvolumes by UUID, which btrfs looks up in the whole file system: those of other volumes are refused, or it could read them.
+ * Checks an untrusted send stream. `btrfs receive` runs as root and does what the stream says, so every path in it must stay inside the one
+ * new snapshot. A stream also names its parent and the sources of its clones by UUID, and btrfs looks those up in the whole file system:
+ * unless they are pinned to subvolumes that the receiver has chosen, a stream could copy any other volume of the machine into itself.
  *
  * The format is that of btrfs-progs' `btrfs-send-stream(7)`, version 1.
  */
@@ -13,8 +12,9 @@ import { callbackify } from 'node:util';
 const MAGIC = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
 /** Length, command and checksum. */
 const HEAD_BYTES = 10;
+const UUID_BYTES = 16;
 const MAX_COMMAND_BYTES = 64 * 1024;
-const [SUBVOL, SNAPSHOT, SYMLINK, END, LAST_COMMAND] = [1, 2, 8, 21, 22];
+const [SUBVOL, SNAPSHOT, SYMLINK, CLONE, END, LAST_COMMAND] = [1, 2, 8, 16, 21, 22];
 const [UUID, PATH, PATH_TO, PATH_LINK, CLONE_UUID, CLONE_PATH] = [1, 15, 16, 17, 20, 22];
 
 /** The root of the snapshot is the empty path. */
@@ -31,34 +31,70 @@ function* attributesOf(body: Buffer): Generator<readonly [type: number, value: B
   }
 }
 
-/**
- * The UUIDs, in hex, by which `btrfs receive` finds subvolumes that are no snapshots of `volume`.
- *
- * @param listing the output of `btrfs subvolume list -u -R`.
- */
-export function foreignUuids(listing: string, volume: string): Set<string> {
-  const uuids = listing.split('\n').flatMap((line) => {
-    const words = line.split(' ').filter((word) => word !== '');
-    const field = (label: string) => (words.includes(label) ? (words[words.indexOf(label) + 1] ?? '') : '');
-    return basename(words.at(-1) ?? '').startsWith(`${volume}@`) ? [] : [field('received_uuid'), field('uuid')];
-  });
-  return new Set(uuids.map((text) => text.replaceAll('-', '')).filter((hex) => hex !== ''));
+/** Each returns what btrfs gets in place of a UUID that the stream names. Undefined refuses the stream. */
+export interface Pins {
+  /** For the new snapshot. The sender's choice could shadow another subvolume. */
+  own(named: Buffer): Uint8Array | undefined;
+  /** For another subvolume that the stream reads. */
+  source(named: Buffer): Uint8Array | undefined;
 }
 
-function checkCommand(
-  command: number,
-  body: Buffer,
-  isFirst: boolean,
-  name: string,
-  foreign: ReadonlySet<string>,
-): void {
+export const pinnedTo = (own: Uint8Array | undefined, base: Uint8Array | undefined): Pins => ({
+  own: () => own,
+  source: () => base,
+});
+
+/** Allows only snapshots of `volume` as sources. `listing` is the output of `btrfs subvolume list -u -R`. */
+export function pinnedToVolume(listing: string, volume: string): Pins {
+  const [ofVolume, foreign] = [new Set<string>(), new Set<string>()];
+  for (const line of listing.split('\n')) {
+    const words = line.split(' ').filter((word) => word !== '');
+    const uuids = basename(words.at(-1) ?? '').startsWith(`${volume}@`) ? ofVolume : foreign;
+    for (const label of ['received_uuid', 'uuid'].filter((one) => words.includes(one)))
+      uuids.add((words[words.indexOf(label) + 1] ?? '').replaceAll('-', ''));
+  }
+  const own = (named: Buffer) => (foreign.has(named.toString('hex')) ? undefined : named);
+  return { own, source: (named) => (ofVolume.has(named.toString('hex')) ? own(named) : undefined) };
+}
+
+const CRC_TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
+  return crc;
+});
+
+/** Writes a command's checksum: CRC-32C with a seed of 0 and no final inversion, over the command with that field zeroed. */
+export function sealCommand(command: Buffer): void {
+  command.writeUInt32LE(0, 6);
+  const crc = command.reduce((sum, byte) => (CRC_TABLE[(sum ^ byte) & 0xff] ?? 0) ^ (sum >>> 8), 0);
+  command.writeUInt32LE(crc >>> 0, 6);
+}
+
+/** Returns a function that pins the UUIDs in each command of one stream, in place. */
+function pinner(pins: Pins): (command: Buffer) => void {
+  let sendersOwn: Buffer | undefined;
+  return (command) => {
+    let isChanged = false;
+    for (const [type, value] of attributesOf(command.subarray(HEAD_BYTES))) {
+      if (type !== UUID && type !== CLONE_UUID) continue;
+      if (type === UUID) sendersOwn ??= Buffer.from(value);
+      const isOwn = type === UUID || (command.readUInt16LE(4) === CLONE && sendersOwn?.equals(value) === true);
+      const pinned = isOwn ? pins.own(value) : pins.source(value);
+      // btrfs reads 16 bytes, whatever the attribute's length.
+      if (!pinned || value.length !== UUID_BYTES) throw new Error('it refers to another volume');
+      if (value.equals(pinned)) continue;
+      value.set(pinned);
+      isChanged = true;
+    }
+    if (isChanged) sealCommand(command);
+  };
+}
+
+function checkCommand(command: number, body: Buffer, isFirst: boolean, name: string): void {
   const isSubvolume = command === SUBVOL || command === SNAPSHOT;
   if (isSubvolume !== isFirst) throw new Error('it does not hold exactly one snapshot');
   if (command > LAST_COMMAND) throw new Error(`it has the unknown command ${command}`);
   for (const [type, value] of attributesOf(body)) {
-    // btrfs reads 16 bytes. The stream's own UUID counts too: it would stand in for the other subvolume.
-    if ((type === UUID || type === CLONE_UUID) && (value.length !== 16 || foreign.has(value.toString('hex'))))
-      throw new Error('it refers to another volume');
     // A symbolic link may point anywhere: it is never followed.
     const isPath =
       type === PATH || type === PATH_TO || type === CLONE_PATH || (type === PATH_LINK && command !== SYMLINK);
@@ -69,14 +105,15 @@ function checkCommand(
 }
 
 /**
- * Passes on whole commands, each after it was checked. `name` is the snapshot that the stream must create; it may name none of the `foreign` UUIDs.
+ * Passes on whole commands, each after it was checked and pinned. `name` is the snapshot that the stream must create.
  * What follows the command that creates the snapshot is held back until `beforeContent` has resolved.
  */
 export function checkedStream(
   name: string,
-  foreign: ReadonlySet<string> = new Set(),
+  pins: Pins = pinnedTo(undefined, undefined),
   beforeContent: () => Promise<void> = () => Promise.resolve(),
 ): Transform {
+  const pin = pinner(pins);
   let rest: Buffer = Buffer.alloc(0);
   let hasContent = false;
   let state: 'magic' | 'first' | 'commands' | 'ended' = 'magic';
@@ -92,7 +129,8 @@ export function checkedStream(
     const [length, command] = [HEAD_BYTES + data.readUInt32LE(0), data.readUInt16LE(4)];
     if (length > MAX_COMMAND_BYTES) throw new Error('a command is too long');
     if (data.length < length) return 0;
-    checkCommand(command, data.subarray(HEAD_BYTES, length), state === 'first', name, foreign);
+    checkCommand(command, data.subarray(HEAD_BYTES, length), state === 'first', name);
+    pin(data.subarray(0, length));
     state = command === END ? 'ended' : 'commands';
     return length;
   }
@@ -117,22 +155,3 @@ export function checkedStream(
     flush: (done) => done(state === 'ended' ? null : new Error('the copy ended early')),
   });
 }
-
-/** `$1` is where snapshots are received, `$2` an empty directory. btrfs finds a parent snapshot by the mount's root, so that is what is bound. */
-const CONFINED_RECEIVE = `set -e
-into=$(realpath "$1"); top=$(findmnt -n -f -o TARGET -T "$into")
-mount --bind "$top" "$2"; mount -o remount,bind,nodev,nosymfollow "$2"
-findmnt -n -o OPTIONS -M "$2" | grep -q nosymfollow || { echo 'a copy from a worker needs Linux 5.10 and util-linux 2.38' >&2; exit 1; }
-exec btrfs receive -q -e "$2/\${into#"$top"}"`;
-
-/** The command line of `btrfs receive` in a mount namespace of its own. */
-export const confinedReceive = (directory: string, mountPoint: string): [string, ...string[]] => [
-  'unshare',
-  '--mount',
-  'sh',
-  '-c',
-  CONFINED_RECEIVE,
-  'sh',
-  directory,
-  mountPoint,
-];

@@ -1,4 +1,4 @@
-/** Deadlines for a transfer to or from a worker, which could otherwise hold a process and a snapshot here for ever. */
+/** Deadlines for a transfer to or from an untrusted machine, which could otherwise hold a process and a snapshot here for ever. */
 import { Transform } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 
@@ -9,10 +9,10 @@ const PROGRESS_BYTES = 64 * 1024;
 export const TRANSFER_MS = 6 * 3_600_000;
 
 /** Passes bytes on, and fails when they stall or take too long. It must be read to its end or destroyed. */
-export function paced(clock: Pick<Clock, 'timer'>): Transform {
+export function paced(clock: Pick<Clock, 'timer'>, stallMs = STALL_MS, totalMs = TRANSFER_MS): Transform {
   const failAfter = (ms: number, text: string) => clock.timer(ms, () => stream.destroy(new Error(text)));
-  const awaitProgress = () => failAfter(STALL_MS, 'the transfer has stalled');
-  const cancelTotal = failAfter(TRANSFER_MS, 'the transfer takes too long');
+  const awaitProgress = () => failAfter(stallMs, 'the transfer has stalled');
+  const cancelTotal = totalMs === Infinity ? undefined : failAfter(totalMs, 'the transfer takes too long');
   let cancelStall = awaitProgress();
   let bytes = 0;
   const stream: Transform = new Transform({
@@ -27,7 +27,7 @@ export function paced(clock: Pick<Clock, 'timer'>): Transform {
     },
     destroy(error, done) {
       cancelStall();
-      cancelTotal();
+      cancelTotal?.();
       done(error);
     },
   });

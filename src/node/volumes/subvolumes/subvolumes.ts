@@ -1,0 +1,99 @@
+/**
+ * The snapshots in one machine's btrfs, by path: taking, comparing, sending, receiving and deleting them. Replicated volumes and copies
+ * for linked clusters each decide what their snapshots are called, and which of them to keep.
+ *
+ * `btrfs send` and `receive` stream; all else goes through the launcher.
+ */
+import { spawn } from 'node:child_process';
+import { dirname } from 'node:path';
+import { PassThrough, type Readable } from 'node:stream';
+import { runOrThrow, type Command } from '../../../host/command.js';
+import { writeBack } from '../write-back.js';
+import { Receiver, type Sender } from './receiver.js';
+
+const OPTIONS = { timeoutMs: 60_000 };
+const SWEEP_EVERY = 100;
+const UUID_LENGTH = 36;
+
+export class Subvolumes {
+  private readonly receiver: Receiver;
+  private deleted = 0;
+
+  /** @param root is where the btrfs is mounted. */
+  constructor(
+    private readonly command: Command,
+    root: string,
+  ) {
+    this.receiver = new Receiver((...args) => this.btrfs(...args), root);
+  }
+
+  /** Makes a read-only snapshot, of one instant. */
+  async take(source: string, path: string): Promise<void> {
+    await this.btrfs('subvolume', 'snapshot', '-r', source, path);
+  }
+
+  /** False only if the snapshot was taken of this very subvolume, and nothing has been written since. */
+  async differs(volume: string, snapshot: string): Promise<boolean> {
+    // What is not committed yet does not show. Where there is nothing to commit, this costs nothing.
+    await this.btrfs('filesystem', 'sync', volume);
+    const [now, then] = [await this.show(volume), await this.show(snapshot)];
+    const isOfVolume = now.has('UUID') && then.get('Parent UUID') === now.get('UUID');
+    return !(isOfVolume && Number(now.get('Generation')) <= Number(then.get('Gen at creation')));
+  }
+
+  async isReceived(snapshot: string): Promise<boolean> {
+    return (await this.show(snapshot)).get('Received UUID')?.length === UUID_LENGTH;
+  }
+
+  /** Returns the UUID by which `btrfs receive` finds the snapshot. */
+  async uuidOf(snapshot: string): Promise<Uint8Array> {
+    const fields = await this.show(snapshot);
+    const uuid = [fields.get('Received UUID'), fields.get('UUID')].find((text) => text?.length === UUID_LENGTH);
+    if (uuid === undefined) throw new Error(`btrfs shows no UUID for ${snapshot}`);
+    return Buffer.from(uuid.replaceAll('-', ''), 'hex');
+  }
+
+  /** Returns the stream of a snapshot, or of its difference from `parent`. It fails when btrfs does. `onExit` is called once btrfs is gone. */
+  send(path: string, parent?: string, signal?: AbortSignal, onExit?: () => void): Readable {
+    const child = spawn('btrfs', ['send', '-q', ...(parent ? ['-p', parent] : []), path], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      signal,
+      killSignal: 'SIGKILL',
+    });
+    let said = '';
+    child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
+    // Node.js discards the output of a child that exits before anybody reads it. A later reader still sees an error.
+    const content = new PassThrough().on('error', () => undefined).on('close', () => child.stdout.destroy());
+    child.stdout.pipe(content, { end: false });
+    child.on('error', (error) => content.destroy(error));
+    child.on('close', (code) => {
+      if (code === 0) content.end();
+      else content.destroy(new Error(`btrfs send ended with ${code}: ${said.trim()}`));
+      onExit?.();
+    });
+    return content;
+  }
+
+  /** Resolves when the snapshot is complete and on disk. The caller deletes what a failure leaves. */
+  async receive(path: string, content: Readable, sender: Sender): Promise<void> {
+    await this.receiver.receive(path, content, sender);
+    // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
+    await writeBack(this.command, path);
+  }
+
+  async erase(path: string): Promise<void> {
+    await this.btrfs('subvolume', 'delete', path);
+    // Kernels before 6.11 keep the quota group of each, which makes every write slower in the end.
+    if (++this.deleted % SWEEP_EVERY === 0)
+      await this.command.run('btrfs', ['qgroup', 'clear-stale', dirname(path)], OPTIONS);
+  }
+
+  private async show(subvolume: string): Promise<ReadonlyMap<string, string>> {
+    const lines = (await this.btrfs('subvolume', 'show', subvolume)).split('\n').map((line) => line.split(':'));
+    return new Map(lines.map(([key = '', value = '']) => [key.trim(), value.trim()]));
+  }
+
+  private btrfs(...args: readonly string[]): Promise<string> {
+    return runOrThrow(this.command, 'btrfs', args, OPTIONS);
+  }
+}
