@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { request } from 'node:https';
 import { Readable } from 'node:stream';
+import { createSecureContext } from 'node:tls';
 import type { MethodName } from '../../../../src/api/node-calls/methods.js';
 import { METHOD_NAMES } from '../../../../src/api/node-calls/routes.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../../src/api/resource.js';
@@ -97,7 +98,10 @@ describe('the callers of node methods', function () {
   }
 
   function allowedWith(certificate: CertificatePem | undefined): Promise<MethodName[]> {
-    const tls = { ca: ca.certPem, cert: certificate?.certPem, key: certificate?.keyPem };
+    const tls = {
+      secureContext: createSecureContext({ ca: ca.certPem, cert: certificate?.certPem, key: certificate?.keyPem }),
+      agent: false,
+    };
     const address = { host: '127.0.0.1', port: server.ports[0] };
     // Deadlines are not under test here.
     return allowedOf(

@@ -152,6 +152,25 @@ describe('calls between nodes', () => {
     await Promise.all([assert.rejects(sent, /btrfs send has failed/), assert.rejects(received)]);
   });
 
+  it('carry a duplex call both ways at once, until the caller ends it', async () => {
+    const begun = deferred<Call>();
+    await serve({
+      'nfs.connect': (_, given) => (
+        begun.resolve(given),
+        Promise.resolve({ term: '1', content: given.data.pipe(new PassThrough()) })
+      ),
+    });
+    const data = new PassThrough();
+    const { content } = await client().call('n1', 'nfs.connect', { volume: 'data' }, { data });
+    for (const message of ['first', 'second']) {
+      data.write(message);
+      assert.equal(String(await once(content, 'data')), message);
+    }
+    const { signal } = await begun.promise;
+    data.destroy();
+    await once(signal, 'abort');
+  });
+
   it('give up at the deadlines for an answer and for its first byte', async () => {
     const begun = deferred();
     await serve({
