@@ -47,13 +47,17 @@ const DERIVED = new Set([
 ]);
 
 /** Objects that live on a node: see `KindPolicy.homeOf`. */
-const HOMES: Readonly<Record<string, Pick<KindPolicy, 'homeOf' | 'isEvictable' | 'withoutGuesses'>>> = {
+const HOMES: Readonly<Record<string, Pick<KindPolicy, 'homeOf' | 'isEvictable' | 'withoutGuesses' | 'guessed'>>> = {
   '/pods': {
     homeOf: ({ spec }) => (spec as { nodeName?: string } | undefined)?.nodeName,
     // A pod that nothing would replace stays with its lost node, so only a user deletes it.
     isEvictable: (pod) => controllerOf(pod) !== undefined,
   },
-  '/nodes': { homeOf: ({ metadata }) => metadata.name, withoutGuesses: withoutNodeTaints },
+  '/nodes': {
+    homeOf: ({ metadata }) => metadata.name,
+    withoutGuesses: withoutNodeTaints,
+    guessed: { specField: 'taints', manager: 'skein' },
+  },
 };
 
 /** A node out of reach is tainted by whoever does not reach it. */

@@ -51,6 +51,8 @@ export interface KindPolicy {
   readonly isEvictable?: (value: KubeObject) => boolean;
   /** The value without what a part that has not got that node sets by itself: not worth a report when it yields. */
   readonly withoutGuesses?: (value: KubeObject) => KubeObject;
+  /** A field of the spec that this field manager writes about a node that it cannot reach. Such a write loses a conflict. */
+  readonly guessed?: { readonly specField: string; readonly manager: string };
   /** Made anew by controllers from what they observe: what a merge overrides of it is counted, and told to nobody. */
   readonly isDerived?: boolean;
   /** Absent for kinds whose identity does not matter. */

@@ -147,11 +147,12 @@ describe('a cloud controller manager', function () {
   });
 
   it('is handed a node that gets the setting later', async () => {
-    // Alone, so that no other peer writes this Node's taints meanwhile.
-    await cloud.stop();
     await home.stop();
     await home.start(MAIN, '--cloud-provider', 'external');
     await until('it is uninitialized', async () => (await taintsOf(home)).includes(UNINITIALIZED));
+    // The other peer tainted the node while it was away, and the handover must outlast the merge with that.
+    await Promise.all([home.ready(2), cloud.ready(2)]);
+    await until('only the handover is left', async () => (await taintsOf(home)) === UNINITIALIZED);
     const { spec, metadata } = await node(home);
     assert.deepEqual([spec.providerID, metadata.labels[EXCLUDED]], [undefined, undefined]);
   });

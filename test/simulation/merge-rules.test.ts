@@ -40,8 +40,8 @@ describe('how a merge decides in a cluster', function () {
       201,
     );
   const podAt = (i: number) => peer(i).replica.get(keyOf('pods', 'pod')) as Pod | undefined;
-  const nodeAt = (i: number) =>
-    peer(i).replica.get({ group: '', resource: 'nodes', namespace: '', name: HOME }) as Node | undefined;
+  const nodeAt = (i: number, name = HOME) =>
+    peer(i).replica.get({ group: '', resource: 'nodes', namespace: '', name }) as Node | undefined;
   const reports = () =>
     peer(0).replica.conflicts.map(
       ({ object, conflict: { path, kept, dropped } }) =>
@@ -55,7 +55,9 @@ describe('how a merge decides in a cluster', function () {
     for (const name of ['default', 'other']) {
       await create(0, 'namespaces', { apiVersion: 'v1', kind: 'Namespace', metadata: { name } }, { namespace: '' });
     }
-    await create(0, 'nodes', { apiVersion: 'v1', kind: 'Node', metadata: { name: node } }, { namespace: '' });
+    // Without any field, the Node would have no managedFields.
+    const metadata = { name: node, labels: { 'kubernetes.io/hostname': node } };
+    await create(0, 'nodes', { apiVersion: 'v1', kind: 'Node', metadata }, { namespace: '' });
     const spec = { containers: [{ name: 'c', image: 'i' }] };
     await create(0, 'pods', {
       apiVersion: 'v1',
@@ -129,6 +131,29 @@ describe('how a merge decides in a cluster', function () {
         reports().map((text) => text.split(':')[0]),
         ['pod '],
       );
+    },
+  );
+
+  rule(
+    'a Node’s taints, changed on its own side and by the controllers of the leading partition: the side that has the node wins, unless it removed every taint; reported',
+    async () => {
+      const [own, later] = [[{ key: 'own', effect: 'NoSchedule' }], [{ key: 'later', effect: 'NoSchedule' }]];
+      const unreachable = [{ key: 'node.kubernetes.io/unreachable', effect: 'NoExecute' }];
+      const cases = [
+        { fieldManager: 'skein', taints: unreachable, kept: own, dropped: unreachable },
+        // Between two administrators the later write wins, as in any other field.
+        { fieldManager: 'kubectl', taints: later, kept: later, dropped: own },
+      ];
+      for (const { fieldManager, taints, kept, dropped } of cases) {
+        await split(false, 'p2');
+        await patch(2, 'nodes', 'p2', { spec: { taints: own } }, { namespace: '' });
+        await cluster.clock.run(1_000);
+        await patch(0, 'nodes', 'p2', { spec: { unschedulable: true } }, { namespace: '' });
+        await patch(0, 'nodes', 'p2', { spec: { taints } }, { namespace: '', fieldManager });
+        await heal();
+        for (const i of [0, 1, 2]) assert.deepEqual(nodeAt(i, 'p2')?.spec, { unschedulable: true, taints: kept });
+        assert.deepEqual(reports(), [`p2 spec.taints: ${JSON.stringify(kept)} over ${JSON.stringify(dropped)}`]);
+      }
     },
   );
 

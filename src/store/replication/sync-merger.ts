@@ -1,5 +1,6 @@
 /** What becomes of the records that a peer brings to a synchronisation: the sequencer's judgement, before anything is written. */
 import { conflictsAtHome, conflictsOfLoser, otherSide, type OneSide, type Sides } from '../crdt/conflicts.js';
+import { withdrawGuess } from '../crdt/guesses.js';
 import { mergeIncarnations, type Meeting } from '../crdt/incarnations.js';
 import type { MergeResult } from '../crdt/merge.js';
 import type { KindPolicy } from '../kind-policy.js';
@@ -101,7 +102,8 @@ export class SyncMerger {
       seenUpTo: { ours: seenByPeer(newcomer), theirs: newcomer.common },
       collected: laterStamp(state.collectedUpTo, upToOf(newcomer.offered.get(WATERMARK_KEY)?.value)),
     };
-    return mergeIncarnations(sides, policy, stamps.next(), meeting);
+    const merged = mergeIncarnations(sides, policy, stamps.next(), meeting);
+    return livesThere(theirs, policy, newcomer) ? withdrawGuess(merged, policy, () => stamps.next()) : merged;
   }
 
   private homesOf(newcomer: SyncPeer): Homes {
@@ -190,6 +192,12 @@ export class SyncMerger {
       policies.partitionOf?.(parseKey(key), value, (other) => recordOf(keyString(other))?.value) === 'majority'
     );
   }
+}
+
+/** Whether the object lives on a node of the peer's part, and not of this one. */
+function livesThere({ value }: ObjectRecord, policy: KindPolicy, { ourHomes, theirHomes }: SyncPeer): boolean {
+  const home = value && policy.homeOf?.(value);
+  return home !== undefined && theirHomes.has(home) && !ourHomes.has(home);
 }
 
 /**

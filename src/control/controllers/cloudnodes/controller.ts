@@ -6,6 +6,7 @@ import {
   asksForProvider,
   belongsToProvider,
   EXCLUDED_FROM_BALANCERS,
+  hasOwnProviderId,
   NOT_IN_CLOUD,
   OWN_PROVIDER,
 } from '../../../api/cloud-nodes.js';
@@ -29,6 +30,12 @@ function patchFor(node: Node, holdsVolumes: boolean): object | undefined {
     if (node.spec?.providerID && exclusion !== undefined) return undefined;
     const labels = { [EXCLUDED_FROM_BALANCERS]: exclusion ?? NOT_IN_CLOUD };
     return { metadata: { resourceVersion, labels }, spec: { providerID: OWN_PROVIDER + name } };
+  }
+  if (asksForProvider(node) && hasOwnProviderId(node)) {
+    // A peer that could not reach the node marked it while it was being handed over.
+    const isExcluded = node.metadata.labels?.[EXCLUDED_FROM_BALANCERS] === NOT_IN_CLOUD;
+    const labels = isExcluded ? { [EXCLUDED_FROM_BALANCERS]: null } : {};
+    return { metadata: { resourceVersion, labels }, spec: { providerID: null } };
   }
   const marked = annotations[HOLDS_VOLUMES];
   if (holdsVolumes === (marked !== undefined)) return undefined;

@@ -25,6 +25,15 @@ describe('the cloud nodes controller', () => {
     assert.equal((await node('cloud')).spec?.providerID, undefined);
   });
 
+  it('takes its marks back from a node that a merge left both marked and handed over', async () => {
+    const labels = { 'node.kubernetes.io/exclude-from-external-load-balancers': 'not-in-cloud', pool: 'web' };
+    const spec = { providerID: 'skein://late' };
+    await h.client.create<Node>(NODES, { metadata: { name: 'late', annotations: EXTERNAL, labels }, spec });
+    await h.clock.advance(1_000);
+    const late = await node('late');
+    assert.deepEqual([late.spec?.providerID, late.metadata.labels], [undefined, { pool: 'web' }]);
+  });
+
   it("keeps autoscalers off a machine for as long as it has a volume's only copy, and leaves a user's annotation", async () => {
     const annotations = { ...EXTERNAL, 'karpenter.sh/do-not-disrupt': 'true' };
     await h.client.create<Node>(NODES, { metadata: { name: 'cloud', annotations } });
