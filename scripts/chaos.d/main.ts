@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util';
 import { parseDuration } from '../../src/cli/duration.js';
 import { noHostsReason } from '../../test/e2e/harness/lab.js';
 import { Database, ENGINES } from './database.js';
-import { resultText, ROUNDS, runRounds, type Round } from './federation/rounds.js';
+import { lateRounds, resultText, ROUNDS, runRounds, type Round } from './federation/rounds.js';
 import { BACKENDS } from './federation/shop.js';
 import { PATRONI_FAULTS, type PatroniFaultName } from './patroni/faults.js';
 import { PatroniRun, patroniText } from './patroni/run.js';
@@ -121,7 +121,8 @@ if (values.federation) {
     (error: unknown) => stopWith(`chaos: ${error instanceof Error ? error.stack : String(error)}\n`, 1),
   );
   if (values.out !== undefined) writeFileSync(values.out, `${JSON.stringify(results)}\n`);
-  stopWith(`${results.map(resultText).join('\n')}\n`, 0);
+  const late = lateRounds(results, patience);
+  stopWith(`${[...results.map(resultText), ...late].join('\n')}\n`, late.length > 0 ? 1 : 0);
 }
 
 if (values.patroni) {

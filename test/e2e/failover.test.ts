@@ -1,8 +1,9 @@
-/** Peers that die, are cut off or split: what goes on, and what is recovered afterwards. `scripts/bench failover` measures how soon. */
+/** Peers that die, are cut off or split: what goes on, how soon, and what is recovered afterwards. */
 import assert from 'node:assert/strict';
 import type { Answer, Api, Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { describeGets, HttpLoad } from './harness/http-load.js';
+import { assertInTime } from './harness/timing.js';
 import { eventually } from '../support/eventually.js';
 import { describeFailures, WriteLoad, type WriteReport } from './harness/write-load.js';
 import { note } from './harness/report.js';
@@ -11,7 +12,7 @@ const HOSTS = [1, 2, 3];
 const LOAD = 'load';
 
 describe('a cluster of three loses peers', function () {
-  this.timeout(180_000);
+  this.timeout(400_000);
   const cluster = useCluster(3);
 
   before('workloads are up', async () => {
@@ -19,7 +20,9 @@ describe('a cluster of three loses peers', function () {
     await (await cluster.api(1)).applyYaml(await cluster.example('web.yaml'));
     await cluster.rolledOut(1, 'default', 'web', 60_000);
   });
-  afterEach('all peers are back', async () => {
+  afterEach('all peers are back', () => reset());
+
+  async function reset(): Promise<void> {
     await cluster.restore();
     await cluster.rolledOut(1, 'default', 'web', 60_000);
     // What was replaced while its node was away goes too: a container for each pod remains, which is its own sandbox.
@@ -27,7 +30,7 @@ describe('a cluster of three loses peers', function () {
       const pods = await (await cluster.api(1)).list('/api/v1/pods');
       return pods.length === 3 && (await containers()).length === (cluster.lab.runtime === 'cri' ? 6 : 3);
     });
-  });
+  }
 
   const others = (host: number) => HOSTS.filter((one) => one !== host);
   const apisOf = (hosts: readonly number[]): Promise<Api[]> => Promise.all(hosts.map((host) => cluster.api(host)));
@@ -57,44 +60,81 @@ describe('a cluster of three loses peers', function () {
     await eventually('more writes are answered', 60_000, async () => load.count >= from + count);
   }
 
-  it('kill -9 of the api holder fails no write through the others', async () => {
+  it('kill -9 of the api holder fails no write through the others, and they go on in time', () =>
+    assertInTime(killHolder, { reset }));
+
+  async function killHolder(attempt: number) {
     const holder = await cluster.holder('api', 1);
     const survivors = others(holder);
-    const load = await flowing(await apisOf(survivors), 'kill');
+    const load = await flowing(await apisOf(survivors), `kill-${attempt}`);
     await cluster.agent(holder).kill();
     await moreWrites(load, 30);
     const report = await load.stop();
-    note(`longest gap ${report.longestGapMs} ms, slowest write ${report.slowestMs} ms`);
     assert.deepEqual(report.failed, [], describeFailures(report));
     await assertAllThere(report, survivors);
     await cluster.agent(holder).start();
     await cluster.allReady();
     await assertAllThere(report, [holder]);
-  });
+    return { writesAfterKill: report.longestGapMs };
+  }
 
-  it('a cut cable of the api holder fails no write, and the Service recovers before the replicas are replaced', async () => {
+  it('a cut cable of the api holder fails no write, and the Service and then the replicas recover in time', () =>
+    assertInTime(cutHolder, { reset }));
+
+  /** Resolves with the times from now until both survivors have dropped the third peer, and until a new pod exists. */
+  async function reactions(survivors: readonly Api[], before: readonly Json[]) {
+    const [noticed, replaced] = await Promise.all([
+      eventually('both survivors drop the lost peer', 60_000, async () => {
+        const statuses = await Promise.all(survivors.map((api) => api.get('/skein/v1/status')));
+        return statuses.every(({ view }) => view?.members.length === 2);
+      }),
+      eventually('a replacement is created', 60_000, async () => {
+        const pods = await (survivors[0] as Api).list('/api/v1/namespaces/default/pods');
+        return pods.some(({ metadata }) => before.every((old) => old.metadata.uid !== metadata.uid));
+      }),
+    ]);
+    return { detection: noticed.tookMs, eviction: replaced.tookMs - noticed.tookMs };
+  }
+
+  /** Resolves with the replicas once each host has one, which an earlier fault may have changed. */
+  async function spreadReplicas(): Promise<Json[]> {
+    const api = await cluster.api(1);
+    for (let moves = 0; ; moves++) {
+      const pods = await cluster.readyPods(1, 'default', 'app%3Dweb');
+      const second = pods.find(({ spec }, i) => pods.findIndex((pod) => pod.spec.nodeName === spec.nodeName) < i);
+      if (!second) return pods;
+      assert(moves < 6, 'the scheduler does not spread the replicas');
+      await api.call('DELETE', `/api/v1/namespaces/default/pods/${second.metadata.name}`);
+      await eventually('the replica is replaced', 60_000, async () => {
+        const all = await api.list('/api/v1/namespaces/default/pods');
+        return all.length === 3 && (await cluster.readyPods(1, 'default', 'app%3Dweb')).length === 3;
+      });
+    }
+  }
+
+  async function cutHolder(attempt: number) {
     const holder = await cluster.holder('api', 1);
+    const pods = await spreadReplicas();
     const survivors = others(holder);
     const [first] = survivors as [number, number];
     const ip = (await (await cluster.api(first)).get('/api/v1/namespaces/default/services/web')).spec.clusterIP;
-    const load = await flowing(await apisOf(survivors), 'cut');
+    const load = await flowing(await apisOf(survivors), `cut-${attempt}`);
     const traffic = survivors.map((host) => new HttpLoad(cluster.lab, host, `http://${ip}/`, { timeoutMs: 1_000 }));
     await cluster.lab.cut(holder);
     const cutMs = Date.now();
     const nodes = survivors.map((host) => `h${host}`);
-    const { tookMs } = await eventually('three replicas run on the survivors', 60_000, async () => {
-      return (await cluster.readyPods(first, 'default', 'app%3Dweb', nodes)).length === 3;
-    });
+    const [reacted, { tookMs }] = await Promise.all([
+      reactions(await apisOf(survivors), pods),
+      eventually('three replicas run on the survivors', 60_000, async () => {
+        return (await cluster.readyPods(first, 'default', 'app%3Dweb', nodes)).length === 3;
+      }),
+    ]);
     const report = await load.stop();
     const byHost = await Promise.all(traffic.map((one) => one.stop()));
     const answers = byHost.flat();
     const lastFailureMs = Math.max(
       0,
       ...answers.filter(({ status }) => status !== 200).map(({ atMs }) => atMs - cutMs),
-    );
-    note(
-      `longest gap ${report.longestGapMs} ms, last failure of the Service started ${lastFailureMs} ms after the cut, ` +
-        `replicas after ${tookMs} ms`,
     );
     assert.deepEqual(report.failed, [], describeFailures(report));
     for (const notes of byHost) {
@@ -103,7 +143,8 @@ describe('a cluster of three loses peers', function () {
       assert.match(sinceCut.map(({ status }) => (status === 200 ? '+' : '-')).join(''), /\+{30}/, describeGets(notes));
     }
     await assertAllThere(report, survivors);
-  });
+    return { ...reacted, writesAfterCut: report.longestGapMs, service: lastFailureMs, replicas: tookMs };
+  }
 
   it('the last of three takes writes, and runs pods', async () => {
     // Their machines, not only their agents: those would be waited for.
@@ -160,8 +201,11 @@ describe('a cluster of three loses peers', function () {
     assert.deepEqual(await containers(), before);
   });
 
-  it('both sides of a split take writes; healed, all three have identical objects', async () => {
-    const namespace = 'split';
+  it('both sides of a split take writes; healed, all three have identical objects in time', () =>
+    assertInTime(splitAndHeal, { reset }));
+
+  async function splitAndHeal(attempt: number) {
+    const namespace = `split-${attempt}`;
     await cluster.createNamespace(namespace, 1);
     const path = `/api/v1/namespaces/${namespace}/configmaps`;
     await (
@@ -207,7 +251,6 @@ describe('a cluster of three loses peers', function () {
       const texts = all.map((items) => JSON.stringify(items));
       return texts[0] === texts[1] && texts[1] === texts[2] && (all[0]?.length ?? 0) >= 62;
     });
-    note(`identical ${tookMs} ms after the heal`);
     const present = await (await cluster.api(2)).list(path);
     const shared = present.find(({ metadata }) => metadata.name === 'shared');
     assert.deepEqual(
@@ -223,7 +266,8 @@ describe('a cluster of three loses peers', function () {
       const wholes = await Promise.all((await apisOf(HOSTS)).map(async (api) => JSON.stringify(await snapshot(api))));
       return wholes.every((text) => text === wholes[0]);
     });
-  });
+    return { merge: tookMs };
+  }
 
   /** What the merge overrode, and what a deletion won over, is told by Events, and by every peer with both values. */
   async function toldOf(namespace: string): Promise<void> {

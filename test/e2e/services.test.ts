@@ -4,6 +4,7 @@ import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
 import { describeGets, HttpLoad } from './harness/http-load.js';
 import { defaultKubectl } from './harness/kubectl.js';
+import { assertInTime } from './harness/timing.js';
 import { eventually } from '../support/eventually.js';
 
 const HOSTS = [1, 2, 3];
@@ -25,9 +26,15 @@ describe('workloads on three hosts', function () {
   const clusterIp = async (name: string) =>
     (await (await cluster.api(1)).get(`/api/v1/namespaces/default/services/${name}`)).spec.clusterIP as string;
 
-  it('rolls out three replicas and a Service, applied at peer 2', async () => {
-    await cluster.applyExample(2, 'web.yaml');
-    await cluster.kubectlMust(3, ['rollout', 'status', 'deployment/web', '--timeout=50s']);
+  it('rolls out three replicas and a Service, applied at peer 2, in time', async () => {
+    const measure = async () => {
+      const startMs = performance.now();
+      await cluster.applyExample(2, 'web.yaml');
+      await cluster.kubectlMust(3, ['rollout', 'status', 'deployment/web', '--timeout=50s']);
+      return { rollout: performance.now() - startMs };
+    };
+    const reset = () => cluster.kubectlMust(2, ['delete', 'deployment/web', '--cascade=foreground']);
+    await assertInTime(measure, { reset });
     const pods = await cluster.readyPods(1, 'default', APP);
     assert.deepEqual(
       pods.map(({ spec }) => spec.nodeName as string).toSorted(),

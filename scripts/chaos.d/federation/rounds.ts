@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Federation } from '../../../test/e2e/harness/federation.js';
+import { FIGURES } from '../../../test/support/figures.js';
 import { Drill, type Takeover } from './drill.js';
 import type { Backend } from './shop.js';
 
-const GOAL_MS = 45_000;
 /** The age that a Protection shows is that of its last checks. */
 const LAG_TOLERANCE_MS = 5_000;
 /** Rows are committed for so long before the fault, so that most are older than the lag. */
@@ -44,12 +44,23 @@ export function resultText({
 }: RoundResult): string {
   return [
     `${round}: ${ROUNDS[round]}`,
-    `  serving by name after   ${seconds(servingMs)} (goal: ${GOAL_MS / 1000} s${servingMs > GOAL_MS ? ', MISSED' : ''})`,
+    `  serving by name after   ${seconds(servingMs)}`,
     `  lag shown before        ${seconds(shownLagMs)}`,
     `  rows missing            ${missing.length}, from ${seconds(lostMs)} before the fault on; all are in the kept snapshot`,
     ...(round === 'freeze' ? [`  home's pods ended after ${seconds(homeRanMs)}`] : []),
     `  move back               no row lost, ${seconds(outageMs)} without service`,
   ].join('\n');
+}
+
+/** One line for each round in which the standby served too late. */
+export function lateRounds(results: readonly RoundResult[], patience: number): string[] {
+  const limitMs = FIGURES.takeover.limitMs * patience;
+  return results
+    .filter(({ servingMs }) => servingMs > limitMs)
+    .map(
+      ({ round, servingMs }) =>
+        `FAILED ${round}: served after ${seconds(servingMs)}, and the limit is ${seconds(limitMs)}`,
+    );
 }
 
 /** Rejects when a promise is broken, and then keeps the agents' logs. */
