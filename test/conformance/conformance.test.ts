@@ -3,6 +3,7 @@
  * otherwise. Settings come from the environment (scripts/conformance sets them):
  *
  *   SKEIN_CONFORMANCE_KUBECONFIG   run against this cluster; several separated by commas are peers of one
+ *   SKEIN_CONFORMANCE_CONTAINERS   that cluster's nodes have the helper images: rows that need containers are run too
  *   SKEIN_CONFORMANCE_HOSTS        this many hosts with a Docker Engine each: rows that need containers are run too
  *   SKEIN_CONFORMANCE_FAST         an API server with a memory store in this process, without controllers
  *   SKEIN_CONFORMANCE_FOCUS        only rows whose id or name matches this pattern
@@ -40,7 +41,7 @@ const rows = all.filter(
 
 function start(): Promise<Cluster> {
   const kubeconfigs = setting('KUBECONFIG')?.split(',');
-  if (kubeconfigs) return openCluster(kubeconfigs);
+  if (kubeconfigs) return openCluster(kubeconfigs, { runsContainers: setting('CONTAINERS') !== undefined });
   const hosts = setting('HOSTS');
   if (hosts !== undefined) return startHosts(Number(hosts));
   return setting('FAST') === undefined ? startAgents() : startInProcess();
@@ -63,7 +64,7 @@ describeRows('Kubernetes conformance', {
   ...(file ? { file } : {}),
   ended: (outcomes, { description, runsContainers }) => {
     const results: Results = { rows, outcomes, known: readKnownFailures(), implemented: (id) => ALL[id] !== undefined };
-    const isWhole = runsContainers && rows.length === all.length;
+    const isWhole = runsContainers && setting('KUBECONFIG') === undefined && rows.length === all.length;
     if (report !== undefined && isWhole) writeReport(report, results, description, commit);
     process.stdout.write(`\n${formatReport(results)}\n`);
   },

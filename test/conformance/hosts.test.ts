@@ -1,37 +1,18 @@
 /**
- * The rows that show most of what containers do, on two real hosts: one or two for each mechanism. `npm run conformance -- --hosts`
- * runs them all.
+ * A selection of the rows that need containers, on two real hosts. It changes with each commit, and `SKEIN_CONFORMANCE_SEED` replays
+ * that of another commit. `scripts/conformance --hosts` runs all rows.
  */
+import { spawnSync } from 'node:child_process';
 import { noHostsReason } from '../e2e/harness/lab.js';
 import { loudlySkipped } from '../e2e/harness/report.js';
 import { startHosts } from './clusters/hosts.js';
+import { readRotation, rotatedIds } from './rotation.js';
 import { describeRows } from './suite.js';
 import { readRows } from './table.js';
 
-const CHOICE = new Set([
-  // Volumes: owner and mode, all sources in one, changes while the pod runs, parts of a volume, memory.
-  'secvol-fsgroup',
-  'proj-combined',
-  'pcm-optional-updates',
-  'expand-subpath-writes',
-  'ed-nonroot-0644-mem',
-  // Containers: order, restarts, probes, hooks, what they may do, and what is added later.
-  'init-always',
-  'restart-policy',
-  'probe-live-http-fail',
-  'hook-prestop-http',
-  'sec-no-escalation',
-  'ephemeral-create',
-  'sa-mount',
-  'resize-burstable',
-  'image-volume',
-  // Network: names, host ports, both protocols across nodes, a Service that becomes another and remembers its clients.
-  'dns-services',
-  'hostport-no-conflict',
-  'net-intrapod-udp',
-  'svc-ext-to-nodeport',
-  'svc-affinity-cip',
-]);
+const commit = spawnSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).stdout?.trim();
+const seed = (process.env['SKEIN_CONFORMANCE_SEED'] || commit || 'none').slice(0, 12);
+const rows = readRows();
 
 const reason = noHostsReason();
 if (reason !== undefined) {
@@ -42,8 +23,8 @@ if (reason !== undefined) {
     });
   });
 } else {
-  describeRows('Kubernetes conformance on real hosts', {
-    rows: readRows().filter(({ id }) => CHOICE.has(id)),
+  describeRows(`Kubernetes conformance on real hosts (SKEIN_CONFORMANCE_SEED=${seed})`, {
+    rows: rotatedIds(readRotation(), seed).flatMap((chosen) => rows.filter(({ id }) => id === chosen)),
     concurrency: 10,
     start: () => startHosts(2),
   });

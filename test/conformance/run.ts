@@ -30,15 +30,23 @@ export function runRows(
     if (next) next();
     else free++;
   };
-  const outcomes = rows.map(async (row): Promise<Outcome> => {
+  const inTurn = async (row: Row): Promise<Outcome> => {
     await turn();
     try {
       return await runRow(cluster, row, tests, rowTimeoutMs);
     } finally {
       done();
     }
-  });
-  return new Map(rows.map(({ id }, i) => [id, outcomes[i] as Promise<Outcome>]));
+  };
+  const outcomes = new Map(rows.filter(({ note }) => note !== 'serial').map((row) => [row.id, inTurn(row)]));
+  // Rows that take the cluster's room run last, one at a time.
+  for (const row of rows.filter(({ note }) => note === 'serial')) {
+    outcomes.set(
+      row.id,
+      Promise.all(outcomes.values()).then(() => inTurn(row)),
+    );
+  }
+  return outcomes;
 }
 
 async function runRow(cluster: Cluster, { id }: Row, tests: Rows, timeoutMs: number): Promise<Outcome> {

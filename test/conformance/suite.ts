@@ -23,7 +23,8 @@ const ROW_TIMEOUT_MS = 150_000;
 const SLOW_ROW_TIMEOUT_MS = 10 * 60_000;
 
 /** Those that wait for minutes wait while the others are at work; the end is left to the quick ones, which have no containers. */
-const rankOf = ({ note, image }: Row): number => (note === 'slow' ? 0 : image === 'no container' ? 2 : 1);
+const rankOf = ({ note, image }: Row): number =>
+  note === 'slow' || note === 'waits' ? 0 : image === 'no container' ? 2 : 1;
 
 export function describeRows(title: string, suite: Suite): void {
   const { rows, slow = false, concurrency, start, file, ended } = suite;

@@ -13,6 +13,7 @@ export interface Row {
   readonly paraphrase: string;
   readonly block: string;
   readonly image: string;
+  /** `slow`: takes minutes, so CI leaves it out. `waits`: starts first. `serial`: runs alone. Anything else is a remark. */
   readonly note: string;
   /** Whether the suite of the release that skein serves has it. The others are of later releases, or on no list. */
   readonly inRelease: boolean;

@@ -1,10 +1,11 @@
 /**
- * A group that another API server answers for. (Kubernetes' own test runs its sample-apiserver in a pod; this one runs in the
- * test's process, and stands behind a Service by a hand-made EndpointSlice.)
+ * A group that another API server answers for. That server stands in for Kubernetes' sample-apiserver and its etcd. It runs in a
+ * pod where containers are real, and otherwise in the test's process, behind a hand-made EndpointSlice.
  */
 import assert from 'node:assert/strict';
 import {
   API_VERSION,
+  apiServiceFor,
   ExtensionServer,
   GROUP,
   OWN_ADDRESS,
@@ -13,6 +14,8 @@ import {
 import { NotRun, type Context, type Rows } from '../framework/context.js';
 import { eventually, includes, refused } from '../framework/expect.js';
 import type { Json } from '../framework/http.js';
+import { program } from '../framework/pods.js';
+import { servedPod, SERVICE_PORT, TARGET_PORT } from '../framework/served-pod.js';
 import { aggregated, resourcesOf } from '../api/discovery.js';
 
 const NAME = `${VERSION}.${GROUP}`;
@@ -22,10 +25,31 @@ const AVAILABLE_MS = 60_000;
 const condition = (api: Json, type: string): Json =>
   (api.status?.conditions ?? []).find((each: Json) => each.type === type);
 
-/** A sample server that the cluster sends the group's requests to. */
-async function register(t: Context): Promise<{ namespace: string; server: ExtensionServer }> {
-  t.needsControllers();
-  const namespace = await t.namespace('aggregator');
+const apiServices = (t: Context) => t.resource('apiregistration.k8s.io/v1', 'apiservices');
+
+async function createApiService(t: Context, namespace: string, apiService: Json): Promise<void> {
+  await apiServices(t).create({ ...apiService, metadata: { ...apiService.metadata, labels: { run: namespace } } });
+  t.cleanup(() => apiServices(t).delete(NAME));
+}
+
+/** The pod's service account gets the two built-in roles that an aggregated API server needs, and no other. */
+async function serveFromPod(t: Context, namespace: string): Promise<void> {
+  const rbac = 'rbac.authorization.k8s.io';
+  const subjects = [{ kind: 'ServiceAccount', namespace, name: 'default' }];
+  for (const [bindings, kind, role] of [
+    [t.resource(`${rbac}/v1`, 'clusterrolebindings'), 'ClusterRole', 'system:auth-delegator'],
+    [t.resource(`${rbac}/v1`, 'rolebindings', 'kube-system'), 'Role', `${AUTHENTICATION}-reader`],
+  ] as const) {
+    await bindings.create({ metadata: { name: namespace }, roleRef: { apiGroup: rbac, kind, name: role }, subjects });
+    t.cleanup(() => bindings.delete(namespace));
+  }
+  const name = 'sample-api';
+  const pod = await servedPod(t, namespace, name, program('sample-apiserver', [name, String(TARGET_PORT)]));
+  const [, caBundle = ''] = await pod.said(/caBundle (\S+)\n/);
+  await createApiService(t, namespace, apiServiceFor({ namespace, name, port: SERVICE_PORT }, caBundle));
+}
+
+async function serveFromProcess(t: Context, namespace: string): Promise<ExtensionServer> {
   const published = await eventually('the front proxy to be published', async () => {
     const configMaps = t.core('configmaps', 'kube-system');
     return (await configMaps.exists(AUTHENTICATION)) && configMaps.get(AUTHENTICATION);
@@ -39,13 +63,11 @@ async function register(t: Context): Promise<{ namespace: string; server: Extens
   const { service, slice, apiService } = server.registration(namespace, 'sample-api');
   await t.core('services', namespace).create(service);
   await t.resource('discovery.k8s.io/v1', 'endpointslices', namespace).create(slice);
-  const apis = t.resource('apiregistration.k8s.io/v1', 'apiservices');
-  await apis.create({ ...apiService, metadata: { ...apiService.metadata, labels: { run: namespace } } });
-  t.cleanup(() => apis.delete(NAME));
+  await createApiService(t, namespace, apiService);
   const last = await eventually(
     'the APIService to be available',
     async () => {
-      const found = condition(await apis.get(NAME), 'Available');
+      const found = condition(await apiServices(t).get(NAME), 'Available');
       return (found?.status === 'True' || found?.reason === 'FailedDiscoveryCheck') && found;
     },
     AVAILABLE_MS,
@@ -53,16 +75,20 @@ async function register(t: Context): Promise<{ namespace: string; server: Extens
   if (last.status !== 'True' && server.seen.length === 0) {
     throw new NotRun(`the cluster does not reach this machine at ${OWN_ADDRESS}: ${last.message}`);
   }
-  await eventually(
-    'the server to have answered',
-    async () => condition(await apis.get(NAME), 'Available').reason === 'Passed',
-    AVAILABLE_MS,
-  );
-  return { namespace, server };
+  return server;
 }
 
 async function sampleApiServer(t: Context): Promise<void> {
-  const { namespace, server } = await register(t);
+  t.needsControllers();
+  const namespace = await t.namespace('aggregator');
+  let server: ExtensionServer | undefined;
+  if (t.cluster.runsContainers) await serveFromPod(t, namespace);
+  else server = await serveFromProcess(t, namespace);
+  await eventually(
+    'the server to have answered',
+    async () => condition(await apiServices(t).get(NAME), 'Available').reason === 'Passed',
+    AVAILABLE_MS,
+  );
   const flunders = t.resource(API_VERSION, 'flunders', namespace);
   for (const peer of t.api.eachPeer) {
     const { status, text } = await peer.send('GET', flunders.path());
@@ -84,13 +110,14 @@ async function sampleApiServer(t: Context): Promise<void> {
   assert.deepEqual(await flunders.names(), []);
   await refused(flunders.get(name), { status: 404, reason: 'NotFound' });
   watch.close();
-  assert.ok(server.seen.every(({ headers }) => headers['x-remote-user'] !== undefined));
+  // The pod shows this by its SubjectAccessReviews, which need the user.
+  if (server) assert.ok(server.seen.every(({ headers }) => headers['x-remote-user'] !== undefined));
   await statusOf(t, namespace);
 }
 
 /** The APIService's own life (added to the row in v1.27). */
 async function statusOf(t: Context, namespace: string): Promise<void> {
-  const apis = t.resource('apiregistration.k8s.io/v1', 'apiservices');
+  const apis = apiServices(t);
   includes(await apis.get(NAME, 'status'), { metadata: { name: NAME } });
   await apis.patch(NAME, { spec: { versionPriority: 400 } });
   assert.equal((await apis.get(NAME)).spec.versionPriority, 400);

@@ -100,39 +100,36 @@ async function labelChanged(t: Context): Promise<void> {
   await sees(watch, 'DELETED', 'moving', '3');
 }
 
-const WATCHES = 25;
-const CHANGES = 50;
+const WATCHES = 100;
+/** Each changes an object of its own, through a random peer. */
+const WRITERS = ['a', 'b', 'c'];
 
-/** Watches begun at each version in turn all see the rest of the events in one order. */
+/** In each round one more watch opens, at the last event so far, while the writers race each other. All watches stay open. */
 async function sameOrder(t: Context): Promise<void> {
   const resource = await configMaps(t);
-  const reference = await watched(t, resource, {});
-  // The CA's ConfigMap belongs to every namespace.
-  const names = new Set<string>();
-  const versions: string[] = [];
-  for (let i = 0; i < CHANGES; i++) {
-    const name = `cm-${i % 7}`;
-    if (!names.has(name)) {
-      names.add(name);
-      versions.push((await resource.create({ metadata: { name }, data: { i: String(i) } })).metadata.resourceVersion);
-    } else if (i % 5 === 0) {
-      names.delete(name);
-      await resource.delete(name);
-    } else {
-      versions.push((await resource.update(name, ({ data }) => (data.i = String(i)))).metadata.resourceVersion);
+  const write = (name: string, round: number) => {
+    if (round % 4 === 0) return resource.create({ metadata: { name }, data: { round: String(round) } });
+    return round % 4 === 3 ? resource.delete(name) : resource.patch(name, { data: { round: String(round) } });
+  };
+  const shown = ({ type, object }: WatchEvent) => `${type} ${object.metadata.name} ${object.metadata.resourceVersion}`;
+  const watches: Watch[] = [];
+  let resourceVersion: string = (await resource.list()).metadata.resourceVersion;
+  for (let round = 0; round < WATCHES; round++) {
+    const writes = Promise.all(WRITERS.map((name) => write(name, round)));
+    const [newest] = await Promise.all([watched(t, resource, { resourceVersion }), writes]);
+    const written: string[] = [];
+    while (written.length < WRITERS.length) {
+      const event = await newest.next();
+      for (const watch of watches) assert.equal(shown(await watch.next()), shown(event));
+      written.push(`${event.type} ${event.object.metadata.name}`);
+      resourceVersion = event.object.metadata.resourceVersion;
     }
-  }
-  const last = versions.at(-1) ?? '';
-  const version = ({ object }: WatchEvent) => String(object.metadata.resourceVersion);
-  await reference.until(`version ${last}`, (event) => version(event) === last);
-  const order = reference.events.map((event) => `${event.type} ${version(event)}`);
-  for (const from of versions.slice(0, WATCHES)) {
-    const watch = await watched(t, resource, { resourceVersion: from });
-    await (from === last ? undefined : watch.until(`version ${last}`, (event) => version(event) === last));
-    const seen = watch.events.map((event) => `${event.type} ${version(event)}`);
-    const start = reference.events.findIndex((event) => version(event) === from) + 1;
-    assert.deepEqual(seen, order.slice(start, start + seen.length));
-    watch.close();
+    const type = ['ADDED', 'MODIFIED', 'MODIFIED', 'DELETED'][round % 4];
+    assert.deepEqual(
+      written.toSorted(),
+      WRITERS.map((name) => `${type} ${name}`),
+    );
+    watches.push(newest);
   }
 }
 

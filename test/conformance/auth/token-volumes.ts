@@ -4,6 +4,7 @@ import { createLocalJWKSet, jwtVerify } from 'jose';
 import { podSpec } from '../api/fixtures.js';
 import type { Context, Rows } from '../framework/context.js';
 import type { Json } from '../framework/http.js';
+import { Pods, program } from '../framework/pods.js';
 
 const MOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
@@ -58,4 +59,28 @@ async function issuerDiscovery(t: Context): Promise<void> {
   assert.deepEqual([claims.namespace, claims.pod.name, claims.pod.uid], [namespace, name, uid]);
 }
 
-export const rows: Rows = { 'sa-automount-optout': automount, 'sa-oidc': issuerDiscovery };
+/** A pod verifies the token that is mounted into it, and finds the issuer by the cluster's DNS. */
+async function verifiedInPod(t: Context): Promise<void> {
+  const pods = await Pods.open(t, 'auth');
+  const audience = 'oidc-discovery-test';
+  const sources = [{ serviceAccountToken: { path: 'token', audience, expirationSeconds: 600 } }];
+  const pod = await pods.create({
+    restartPolicy: 'Never',
+    volumes: [{ name: 'token', projected: { sources } }],
+    containers: [
+      program('verify-token', ['/oidc/token', audience], { volumeMounts: [{ name: 'token', mountPath: '/oidc' }] }),
+    ],
+  });
+  const { metadata } = await pod.ended();
+  const { sub, aud, 'kubernetes.io': claims } = JSON.parse(await pod.log());
+  assert.deepEqual([sub, aud], [`system:serviceaccount:${pods.namespace}:default`, [audience]]);
+  assert.deepEqual([claims.namespace, claims.pod], [pods.namespace, { name: pod.name, uid: metadata.uid }]);
+}
+
+export const rows: Rows = {
+  'sa-automount-optout': automount,
+  'sa-oidc': async (t) => {
+    await issuerDiscovery(t);
+    if (t.cluster.runsContainers) await verifiedInPod(t);
+  },
+};

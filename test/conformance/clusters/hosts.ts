@@ -29,7 +29,7 @@ export async function startHosts(count = 3): Promise<Cluster> {
       await writeFile(path, shared.replace(/server: \S+/, `server: https://${address}:6443`), { mode: 0o600 });
       return path;
     });
-    const cluster = await openCluster(await Promise.all(kubeconfigs));
+    const cluster = await openCluster(await Promise.all(kubeconfigs), { runsContainers: true });
     // Free addresses of the hosts' link, so that Gateways and load balancers have some of their own.
     const link = hosts.lab.address(1).replace(/\d+$/, '');
     await cluster.api.call('POST', '/api/v1/namespaces/kube-system/configmaps', {
@@ -40,7 +40,7 @@ export async function startHosts(count = 3): Promise<Cluster> {
       await hosts.close();
       await hosts.forgetLogs();
     };
-    return { ...cluster, runsContainers: true, description: `${count} hosts with a Docker Engine each`, stop };
+    return { ...cluster, description: `${count} hosts with a Docker Engine each`, stop };
   } catch (error) {
     process.stdout.write(`${await hosts.describe()}\n`);
     await hosts.close();

@@ -31,7 +31,8 @@ export async function readKubeconfig(path: string): Promise<PeerAddress> {
   };
 }
 
-export async function openCluster(kubeconfigs: readonly string[]): Promise<Cluster> {
+/** With `runsContainers`, every node must have the images of `helper`. */
+export async function openCluster(kubeconfigs: readonly string[], { runsContainers = false } = {}): Promise<Cluster> {
   const addresses = await Promise.all(kubeconfigs.map(readKubeconfig));
   const api = Api.open(addresses);
   return {
@@ -39,7 +40,7 @@ export async function openCluster(kubeconfigs: readonly string[]): Promise<Clust
     api,
     kubeconfigs,
     hasControllers: true,
-    runsContainers: false,
+    runsContainers,
     stop: () => {
       api.close();
       return Promise.resolve();

@@ -1,6 +1,6 @@
 /** Pods whose containers really run: started, waited for, read. Waiting is by watches, so that many can wait at a time. */
 import assert from 'node:assert/strict';
-import { HELPER_IMAGE } from '../clusters/helper/images.js';
+import { HELPER_IMAGE, type Script } from '../clusters/helper/images.js';
 import type { Context } from './context.js';
 import { eventually } from './expect.js';
 import type { Json } from './http.js';
@@ -28,6 +28,14 @@ export const server = (listens: readonly string[], fields: Json = {}): Json => {
     ...fields,
   };
 };
+
+/** One that runs a program of the helper image. */
+export const program = (name: Script, args: readonly string[], fields: Json = {}): Json => ({
+  name: 'main',
+  image: HELPER_IMAGE,
+  command: ['/bin/node', `/${name}.mjs`, ...args],
+  ...fields,
+});
 
 /** Runs until it is ended, and ends when asked. */
 export const idle = (fields: Json = {}): Json => shell('trap exit TERM; sleep 100000 & wait', fields);

@@ -5,25 +5,13 @@ import { define, definition, definitions } from '../crd/definitions.js';
 import { NotRun, type Context, type Rows } from '../framework/context.js';
 import { eventually, refused } from '../framework/expect.js';
 import type { Json } from '../framework/http.js';
-import {
-  ALLOWED,
-  denied,
-  HookServer,
-  patched,
-  rule,
-  type Answer,
-  type ConfigurationKind,
-  type Hook,
-} from './hook-server.js';
+import { ALLOWED, denied, judgeData, NAMED_ANSWERS, patched, type Answer, type AnswerName } from './answers.js';
+import { startHookPod } from './hook-pod.js';
+import { HookServer, rule, type ConfigurationKind, type Hook } from './hook-server.js';
 
 const UNWANTED = { 'webhook-e2e-test': 'webhook-disallow' };
 const REFUSED = { status: 400, message: /denied the request: the data is unwanted/ };
 
-const judgeData: Answer = ({ operation, object, oldObject }) => {
-  if (operation === 'DELETE')
-    return oldObject?.data?.['webhook-e2e-test'] === 'webhook-nondeletable' ? denied('it may not be deleted') : ALLOWED;
-  return object?.data?.['webhook-e2e-test'] === 'webhook-disallow' ? denied('the data is unwanted') : ALLOWED;
-};
 const add = (key: string): Json => ({ op: 'add', path: `/data/${key}`, value: 'yes' });
 /** Two stages, of which the second follows the first only. */
 const stage =
@@ -113,22 +101,21 @@ async function denyCustom(t: Context): Promise<void> {
   await customs.delete('good');
 }
 
+/** Where containers are real, a pod behind a Service gives all answers. */
 async function denyCreation(t: Context): Promise<void> {
   const hooks = await HookServer.open(t);
-  const hang: Answer = () => new Promise<Json>((resolve) => t.cleanup(() => Promise.resolve(resolve(ALLOWED))));
-  const judgePod: Answer = ({ object }) =>
-    object.spec.containers.some(({ name }: Json) => name === 'webhook-disallow')
-      ? denied('the container is unwanted')
-      : ALLOWED;
-  await hooks.register('Validating', [
-    { answer: judgePod, rules: [rule(['CREATE'], '', 'pods')] },
-    onConfigMaps(judgeData, 'CREATE', 'UPDATE', 'DELETE'),
-    {
-      answer: hang,
-      rules: [rule(['CREATE'], '', 'pods')],
-      more: { objectSelector: { matchLabels: { hanging: 'yes' } }, timeoutSeconds: 1 },
-    },
-  ]);
+  const inPod = t.cluster.runsContainers ? await startHookPod(t) : undefined;
+  const hook = (name: AnswerName, operations: string[], resource: string, more: Json = {}): Hook => ({
+    answer: NAMED_ANSWERS[name],
+    rules: [rule(operations, '', resource)],
+    more: { ...more, ...(inPod && { clientConfig: inPod(name) }) },
+  });
+  const all = [
+    hook('pods', ['CREATE'], 'pods'),
+    hook('configmaps', ['CREATE', 'UPDATE', 'DELETE'], 'configmaps'),
+    hook('hang', ['CREATE'], 'pods', { objectSelector: { matchLabels: { hanging: 'yes' } }, timeoutSeconds: 1 }),
+  ];
+  await hooks.register('Validating', all, {}, inPod?.('marker'));
   const [pods, maps] = [t.core('pods', hooks.namespace), t.core('configmaps', hooks.namespace)];
   const [container] = podSpec().containers;
   const bad = { ...podSpec(), containers: [{ ...container, name: 'webhook-disallow' }] };
@@ -142,6 +129,7 @@ async function denyCreation(t: Context): Promise<void> {
   await refused(maps.patch('good', { data: UNWANTED }), REFUSED);
   const elsewhere = t.core('configmaps', await t.namespace('exempt'));
   await elsewhere.create({ metadata: { name: 'bad' }, data: UNWANTED });
+  assert.equal(hooks.seen.length === 0, inPod !== undefined, 'only one of the two servers is asked');
 }
 
 async function denyDefinition(t: Context): Promise<void> {

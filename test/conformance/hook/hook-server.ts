@@ -1,7 +1,7 @@
 /**
  * Webhooks answered by the test's own process, reached by URL: the rows are about what the API server asks and does with the
- * answers. (Kubernetes' own test runs them in a pod behind a Service; row `webhook-fail-closed` and the tests of
- * test/integration/apiserver/webhooks.test.ts go that way.)
+ * answers. (Kubernetes' own test runs them in a pod behind a Service; where containers are real, row
+ * `webhook-deny-create` does that too.)
  */
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -12,17 +12,7 @@ import { ClusterCa } from '../../../src/security/ca/authority.js';
 import { NotRun, type Context } from '../framework/context.js';
 import { eventually } from '../framework/expect.js';
 import type { Json } from '../framework/http.js';
-
-/** Gives the response's fields for what it is asked. */
-export type Answer = (request: Json) => Promise<Json> | Record<string, unknown>;
-
-export const ALLOWED: Json = { allowed: true };
-export const denied = (message: string): Json => ({ allowed: false, status: { message } });
-export const patched = (...operations: Json[]): Json => ({
-  allowed: true,
-  patchType: 'JSONPatch',
-  patch: Buffer.from(JSON.stringify(operations)).toString('base64'),
-});
+import { denied, NAMED_ANSWERS, type Answer } from './answers.js';
 
 export interface Hook {
   readonly name?: string;
@@ -49,6 +39,8 @@ const MARKER = 'conformance.example.com/marker';
 const REACHED_MS = 20_000;
 
 export type ConfigurationKind = 'Mutating' | 'Validating';
+
+type Expectation = (send: (body: Json) => Promise<number>) => Promise<boolean>;
 
 export class HookServer {
   /** Reviews by path, in the order in which they came. */
@@ -124,33 +116,38 @@ export class HookServer {
     return this.t.resource('admissionregistration.k8s.io/v1', `${kind.toLowerCase()}webhookconfigurations`);
   }
 
-  /** Creates the configuration and waits until every peer asks by it. */
-  async register(kind: ConfigurationKind, hooks: readonly Hook[], labels: Json = {}): Promise<string> {
+  /** Creates the configuration and waits until every peer asks by it. `markerAt` names another server for that question. */
+  async register(kind: ConfigurationKind, hooks: readonly Hook[], labels: Json = {}, markerAt?: Json): Promise<string> {
     const name = this.t.unique('hooks');
     const mark = this.t.unique('mark');
     const marker: Hook = {
       name: 'marker',
-      answer: () => denied('marked'),
+      answer: NAMED_ANSWERS.marker,
       rules: [rule(['CREATE'], '', 'configmaps')],
-      more: { objectSelector: { matchLabels: { [MARKER]: mark } } },
+      more: { objectSelector: { matchLabels: { [MARKER]: mark } }, ...(markerAt && { clientConfig: markerAt }) },
     };
     await this.resource(kind).create(this.configuration(name, [...hooks, marker], labels));
     this.t.cleanup(() => this.resource(kind).delete(name));
-    await this.everyPeer(
-      async (send) => (await send({ metadata: { name: mark, labels: { [MARKER]: mark } } })) !== 201,
-    );
+    const marked = { metadata: { name: mark, labels: { [MARKER]: mark } } };
+    if (markerAt) await this.waitForPeers(async (send) => (await send(marked)) === 400);
+    else await this.everyPeer(async (send) => (await send(marked)) !== 201);
     return name;
   }
 
   /** Waits until all peers answer the creation of a ConfigMap, which is not kept, as is expected. */
-  async everyPeer(expected: (send: (body: Json) => Promise<number>) => Promise<boolean>): Promise<void> {
+  private async waitForPeers(expected: Expectation): Promise<void> {
     const path = this.t.core('configmaps', this.namespace).path();
     const send = (peer: Context['api']) => async (body: Json) =>
       (await peer.send('POST', path, { body, query: { dryRun: 'All' } })).status;
+    for (const peer of this.t.api.eachPeer) {
+      await eventually('the configuration to take effect', () => expected(send(peer)), REACHED_MS);
+    }
+  }
+
+  /** As {@link waitForPeers}, but the row is not run if the cluster cannot reach this process. */
+  async everyPeer(expected: Expectation): Promise<void> {
     try {
-      for (const peer of this.t.api.eachPeer) {
-        await eventually('the configuration to take effect', () => expected(send(peer)), REACHED_MS);
-      }
+      await this.waitForPeers(expected);
     } catch (error) {
       if (this.seen.length > 0) throw error;
       throw new NotRun(`the cluster does not reach this machine at ${ADDRESS}`);

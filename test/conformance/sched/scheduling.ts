@@ -4,8 +4,9 @@ import { podSpec } from '../api/fixtures.js';
 import type { Context, Rows } from '../framework/context.js';
 import { always, eventually } from '../framework/expect.js';
 import type { Json } from '../framework/http.js';
+import { Pods } from '../framework/pods.js';
+import { amountOf } from '../framework/quantity.js';
 import type { Resource } from '../framework/resource.js';
-import { OwnNode } from './own-node.js';
 
 /** Resolves with the node that the scheduler chose. */
 export const bound = (pods: Resource, name: string): Promise<string> =>
@@ -69,20 +70,42 @@ async function selectorWithNode(t: Context): Promise<void> {
   assert.equal(await bound(pods, 'with-labels'), node);
 }
 
-/** The row's node is full, a pod waits, and gets the room that another leaves. */
+const millis = (cpu = '0'): number => Math.round(amountOf(cpu) * 1000);
+
+/** What the pods on a node request of its CPUs, in thousandths. */
+function requestedOn(node: string, pods: readonly Json[]): number {
+  return pods
+    .filter(({ spec, status }) => spec.nodeName === node && !['Succeeded', 'Failed'].includes(status.phase))
+    .flatMap(({ spec }) => spec.containers)
+    .reduce((sum: number, { resources }: Json) => sum + millis(resources?.requests?.cpu), 0);
+}
+
+/** Running pods take 70 % of each node's free CPU. A pod that is too large for the rest waits until they are gone. Runs alone. */
 async function resources(t: Context): Promise<void> {
   t.needsControllers();
-  const node = await OwnNode.open(t);
-  const pods = t.core('pods', await t.namespace('sched'));
-  const taking = (name: string, cpu: string) => pods.create(node.pod(name, {}, { requests: { cpu }, limits: { cpu } }));
-  await taking('filler', '700m');
-  assert.equal(await bound(pods, 'filler'), node.name);
-  await taking('additional', '500m');
-  await unschedulable(t, pods, 'additional', /1 Insufficient cpu/);
-  await taking('small', '300m');
-  assert.equal(await bound(pods, 'small'), node.name);
-  await pods.delete('filler');
-  assert.equal(await bound(pods, 'additional'), node.name);
+  const pods = new Pods(t.core('pods', await t.namespace('sched')));
+  const taking = (name: string, cpuMillis: number, more: Json = {}) => {
+    const spec = { ...podSpec(), ...more };
+    spec.containers[0].resources = { requests: { cpu: `${cpuMillis}m` }, limits: { cpu: `${cpuMillis}m` } };
+    return pods.create(spec, { name });
+  };
+  const [nodes, present] = [await schedulableNodes(t), await t.core('pods').items()];
+  const filled = await Promise.all(
+    nodes.map(async ({ metadata, status }, i) => {
+      const allocatable = millis(status.allocatable.cpu);
+      const share = Math.floor(0.7 * (allocatable - requestedOn(metadata.name, present)));
+      const nodeSelector = { 'kubernetes.io/hostname': metadata.labels['kubernetes.io/hostname'] };
+      const filler = await taking(`filler-${i}`, share, { nodeSelector });
+      assert.equal((await filler.ready()).spec.nodeName, metadata.name);
+      return { filler, left: allocatable - share };
+    }),
+  );
+  // It stays too large when the pods of earlier rows have ended.
+  const additional = await taking('additional', Math.max(...filled.map(({ left }) => left)) + 1);
+  await unschedulable(t, pods.resource, 'additional', new RegExp(`\\b${nodes.length} Insufficient cpu`));
+  await (await taking('small', 10)).ready();
+  for (const { filler } of filled) await filler.delete();
+  await additional.ready();
 }
 
 async function hostPorts(t: Context): Promise<void> {

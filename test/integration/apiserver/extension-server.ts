@@ -79,6 +79,18 @@ const RESOURCES = {
   ],
 };
 
+export const apiServiceFor = (service: { namespace: string; name: string; port: number }, caBundle: string) => ({
+  metadata: { name: `${VERSION}.${GROUP}` },
+  spec: { group: GROUP, version: VERSION, service, groupPriorityMinimum: 2000, versionPriority: 200, caBundle },
+});
+
+export interface ExtensionOptions {
+  /** By default, any free port. */
+  readonly port?: number;
+  /** Decides each request for flunders. By default, all are allowed. */
+  readonly authorize?: (request: IncomingMessage, namespace: string | undefined) => Promise<boolean>;
+}
+
 export class ExtensionServer {
   readonly seen: SeenRequest[] = [];
   /** Connections that have been used before are broken off when the next request comes. */
@@ -94,10 +106,15 @@ export class ExtensionServer {
     private readonly server: Server,
     /** Who vouches for it, as an APIService says it. */
     readonly caBundle: string,
+    private readonly authorize: ExtensionOptions['authorize'],
   ) {}
 
   /** With a certificate for a Service. `frontProxyCa`: PEM of who vouches for front proxies. */
-  static async open(service: { namespace: string; name: string }, frontProxyCa: string): Promise<ExtensionServer> {
+  static async open(
+    service: { namespace: string; name: string },
+    frontProxyCa: string,
+    { port = 0, authorize }: ExtensionOptions = {},
+  ): Promise<ExtensionServer> {
     const ca = await ClusterCa.create({ clock: systemClock, random: systemRandom }, 'extension');
     const { certPem, keyPem } = await ca.issueServing({
       nodeName: 'extension',
@@ -111,7 +128,7 @@ export class ExtensionServer {
       requestCert: true,
       rejectUnauthorized: false,
     });
-    const extension = new ExtensionServer(server, Buffer.from(ca.certPem).toString('base64'));
+    const extension = new ExtensionServer(server, Buffer.from(ca.certPem).toString('base64'), authorize);
     server.on('request', (request, response) => {
       if (extension.breaksKept && extension.used.has(request.socket)) return void request.socket.destroy();
       extension.used.add(request.socket);
@@ -123,7 +140,7 @@ export class ExtensionServer {
       socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n');
       return void socket.pipe(socket);
     });
-    await new Promise<void>((resolve) => server.listen(0, '0.0.0.0', resolve));
+    await new Promise<void>((resolve) => server.listen(port, '0.0.0.0', resolve));
     return extension;
   }
 
@@ -153,17 +170,7 @@ export class ExtensionServer {
         ports: [{ name: 'https', port: this.port, protocol: 'TCP' }],
         endpoints: [{ addresses: [OWN_ADDRESS], conditions: { ready: true } }],
       },
-      apiService: {
-        metadata: { name: `${VERSION}.${GROUP}` },
-        spec: {
-          group: GROUP,
-          version: VERSION,
-          service: { namespace, name, port: 443 },
-          groupPriorityMinimum: 2000,
-          versionPriority: 200,
-          caBundle: this.caBundle,
-        },
-      },
+      apiService: apiServiceFor({ namespace, name, port: 443 }, this.caBundle),
     };
   }
 
@@ -190,6 +197,8 @@ export class ExtensionServer {
     const [, namespace, name] =
       new RegExp(`^${root}(?:/namespaces/([^/]+))?/flunders(?:/([^/]+))?$`).exec(url.pathname) ?? [];
     if (!url.pathname.includes('/flunders')) return send(404, status(404, 'NotFound', 'not found'));
+    if (this.authorize && !(await this.authorize(request, namespace)))
+      return send(403, status(403, 'Forbidden', 'forbidden'));
     const key = `${namespace}/${name}`;
     switch (request.method ?? '') {
       case 'GET':

@@ -1,9 +1,10 @@
 /**
  * The images that rows on real hosts need, made of programs this machine has: no registry. One stands in for upstream's test
- * images: busybox with all its applets, Node.js with `server.mjs`, and a program that is setuid root.
+ * images: busybox with all its applets, Node.js with `server.mjs` and the bundled `programs`, and a program that is setuid root.
  */
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
+import { build } from 'esbuild';
 import { createWriteStream } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,6 +20,10 @@ const PAUSE = ['registry.k8s.io/pause:3.10', 'registry.k8s.io/pause:3.9'];
 export const HELPER_IMAGE = 'conformance.example.com/helper:1';
 /** Has an entry point and arguments that show in its output. */
 export const ENTRYPOINT_IMAGE = 'conformance.example.com/entrypoint:1';
+
+const SCRIPTS = ['sample-apiserver', 'verify-token', 'webhook'] as const;
+/** A file in `programs`, which the helper image has as `/NAME.mjs`. */
+export type Script = (typeof SCRIPTS)[number];
 
 interface Image {
   readonly names: readonly string[];
@@ -69,6 +74,19 @@ async function addCertificate(archive: Pack): Promise<void> {
   add(archive, { name: 'tls.key', mode: 0o644 }, `-----BEGIN PRIVATE KEY-----\n${key}\n-----END PRIVATE KEY-----\n`);
 }
 
+async function addScript(archive: Pack, name: Script): Promise<void> {
+  const { outputFiles } = await build({
+    entryPoints: [fileURLToPath(new URL(`programs/${name}.ts`, import.meta.url))],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    write: false,
+    // Bundled CommonJS modules require those of Node.js.
+    banner: { js: "const require = (await import('node:module')).createRequire(import.meta.url);" },
+  });
+  add(archive, { name: `${name}.mjs`, mode: 0o644 }, outputFiles[0]?.text);
+}
+
 const IMAGES: readonly Image[] = [
   {
     names: [HELPER_IMAGE],
@@ -82,6 +100,7 @@ const IMAGES: readonly Image[] = [
       await addCertificate(archive);
       const server = await readFile(fileURLToPath(new URL('server.mjs', import.meta.url)));
       add(archive, { name: 'server.mjs', mode: 0o644 }, server);
+      for (const name of SCRIPTS) await addScript(archive, name);
     },
   },
   {
