@@ -14,7 +14,8 @@
 #include <linux/sockios.h>
 #include <linux/un.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
+
+#include "system.h"
 
 #define MOST 65536
 #define UP 1
@@ -23,27 +24,6 @@
 static char buffer[MOST + 1];
 static struct sockaddr_un address;
 static struct { char name[16]; short flags; char rest[22]; } link;
-
-static long call(long number, long a, long b, long c) {
-#if defined(__x86_64__)
-  long result;
-  __asm__ volatile("syscall" : "=a"(result) : "a"(number), "D"(a), "S"(b), "d"(c) : "rcx", "r11", "memory");
-  return result;
-#elif defined(__aarch64__)
-  register long x8 __asm__("x8") = number;
-  register long x0 __asm__("x0") = a;
-  register long x1 __asm__("x1") = b;
-  register long x2 __asm__("x2") = c;
-  __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2) : "memory");
-  return x0;
-#endif
-}
-
-static long length_of(const char *text) {
-  long length = 0;
-  while (text[length]) length++;
-  return length;
-}
 
 /* What follows the prefix, or 0 if the text does not begin with it. */
 static const char *after(const char *text, const char *prefix) {
@@ -106,7 +86,7 @@ static void ask_agent(char **environment) {
   finish(buffer[0], buffer + 1);
 }
 
-__attribute__((used)) static void begin(long *stack) {
+static void begin(long *stack) {
   char **environment = (char **)(stack + stack[0] + 2);
   const char *command = variable(environment, "CNI_COMMAND=");
   if (!*command) finish(1, FAILURE("this is a CNI plugin: CNI_COMMAND is not set"));
@@ -118,9 +98,3 @@ __attribute__((used)) static void begin(long *stack) {
   if (find_socket()) ask_agent(environment);
   bring_up_loopback();
 }
-
-#if defined(__x86_64__)
-__asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp\n call begin\n");
-#elif defined(__aarch64__)
-__asm__(".globl _start\n_start: mov x29, #0\n mov x30, #0\n mov x0, sp\n b begin\n");
-#endif

@@ -11,35 +11,14 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/syscall.h>
 #include <time.h>
+
+#include "system.h"
 
 #define LINE 16384
 #define PATH 4096
 /* How long the rest of a line is waited for, in milliseconds. */
 #define PATIENCE 20
-
-static long call(long number, long a, long b, long c, long d, long e) {
-#if defined(__x86_64__)
-  long result;
-  register long r10 __asm__("r10") = d;
-  register long r8 __asm__("r8") = e;
-  __asm__ volatile("syscall"
-                   : "=a"(result)
-                   : "a"(number), "D"(a), "S"(b), "d"(c), "r"(r10), "r"(r8)
-                   : "rcx", "r11", "memory");
-  return result;
-#elif defined(__aarch64__)
-  register long x8 __asm__("x8") = number;
-  register long x0 __asm__("x0") = a;
-  register long x1 __asm__("x1") = b;
-  register long x2 __asm__("x2") = c;
-  register long x3 __asm__("x3") = d;
-  register long x4 __asm__("x4") = e;
-  __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
-  return x0;
-#endif
-}
 
 static long open_file(const char *path, long flags) { return call(SYS_openat, AT_FDCWD, (long)path, flags, 0640, 0); }
 
@@ -203,13 +182,7 @@ static int run(char **argv) {
   return 0;
 }
 
-__attribute__((used)) static void begin(long *stack) {
+static void begin(long *stack) {
   int result = stack[0] == 3 ? run((char **)(stack + 1)) : 0;
   for (;;) call(SYS_exit_group, result, 0, 0, 0, 0);
 }
-
-#if defined(__x86_64__)
-__asm__(".globl _start\n_start:\n  xor %ebp, %ebp\n  mov %rsp, %rdi\n  and $-16, %rsp\n  call begin\n");
-#elif defined(__aarch64__)
-__asm__(".globl _start\n_start:\n  mov x29, #0\n  mov x30, #0\n  mov x0, sp\n  bl begin\n");
-#endif

@@ -10,29 +10,11 @@
 #include <errno.h>
 #include <linux/fcntl.h>
 #include <linux/mount.h>
-#include <sys/syscall.h>
+
+#include "system.h"
 
 #define MNT_DETACH 2
 #define UMOUNT_NOFOLLOW 8
-
-static long call(long number, long a, long b, long c, long d, long e) {
-#if defined(__x86_64__)
-  long result;
-  register long r10 __asm__("r10") = d;
-  register long r8 __asm__("r8") = e;
-  __asm__ volatile("syscall" : "=a"(result) : "a"(number), "D"(a), "S"(b), "d"(c), "r"(r10), "r"(r8) : "rcx", "r11", "memory");
-  return result;
-#elif defined(__aarch64__)
-  register long x8 __asm__("x8") = number;
-  register long x0 __asm__("x0") = a;
-  register long x1 __asm__("x1") = b;
-  register long x2 __asm__("x2") = c;
-  register long x3 __asm__("x3") = d;
-  register long x4 __asm__("x4") = e;
-  __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
-  return x0;
-#endif
-}
 
 /* Exits if a system call failed. */
 static long must(long result) {
@@ -63,7 +45,7 @@ static void detach(char *target) {
   must(call(SYS_umount2, (long)target, MNT_DETACH | UMOUNT_NOFOLLOW, 0, 0, 0));
 }
 
-__attribute__((used)) static void begin(long *stack) {
+static void begin(long *stack) {
   long count = stack[0];
   char **arguments = (char **)(stack + 1);
   char command = count > 1 ? arguments[1][0] : 0;
@@ -73,9 +55,3 @@ __attribute__((used)) static void begin(long *stack) {
   else must(-EINVAL);
   call(SYS_exit_group, 0, 0, 0, 0, 0);
 }
-
-#if defined(__x86_64__)
-__asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp\n call begin\n");
-#elif defined(__aarch64__)
-__asm__(".globl _start\n_start: mov x29, #0\n mov x30, #0\n mov x0, sp\n b begin\n");
-#endif

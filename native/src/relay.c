@@ -14,28 +14,14 @@
 #include <linux/netlink.h>
 #include <linux/sched.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 
-/* Of a question, and of an answer; relay.ts knows it, too. */
+#include "system.h"
+
+/* Of a question, and of an answer; program.ts knows it, too. */
 #define MOST 32768
 
 static struct { unsigned kind, pid, length; char bytes[MOST + 1]; } question;
 static struct { int error; unsigned length; char bytes[MOST]; } answer;
-
-static long call(long number, long a, long b, long c) {
-#if defined(__x86_64__)
-  long result;
-  __asm__ volatile("syscall" : "=a"(result) : "a"(number), "D"(a), "S"(b), "d"(c) : "rcx", "r11", "memory");
-  return result;
-#elif defined(__aarch64__)
-  register long x8 __asm__("x8") = number;
-  register long x0 __asm__("x0") = a;
-  register long x1 __asm__("x1") = b;
-  register long x2 __asm__("x2") = c;
-  __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2) : "memory");
-  return x0;
-#endif
-}
 
 static long open_file(const char *path, long flags) { return call(SYS_openat, AT_FDCWD, (long)path, flags); }
 
@@ -85,7 +71,7 @@ static long set(void) {
   return result;
 }
 
-__attribute__((used)) static void begin(void) {
+static void begin(long *stack) {
   long home = open_file("/proc/self/ns/net", O_RDONLY);
   while (home >= 0) {
     whole(SYS_read, 0, &question, 12);
@@ -103,9 +89,3 @@ __attribute__((used)) static void begin(void) {
   }
   call(SYS_exit_group, 1, 0, 0);
 }
-
-#if defined(__x86_64__)
-__asm__(".globl _start\n_start: xor %ebp, %ebp\n and $-16, %rsp\n call begin\n");
-#elif defined(__aarch64__)
-__asm__(".globl _start\n_start: mov x29, #0\n mov x30, #0\n b begin\n");
-#endif

@@ -8,28 +8,12 @@
 #include <errno.h>
 #include <linux/un.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <time.h>
+
+#include "system.h"
 
 #define SOCKET "/dev/.skein/socket"
 #define DEFAULT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
-static long call(long number, long a, long b, long c, long d) {
-#if defined(__x86_64__)
-  long result;
-  register long r10 __asm__("r10") = d;
-  __asm__ volatile("syscall" : "=a"(result) : "a"(number), "D"(a), "S"(b), "d"(c), "r"(r10) : "rcx", "r11", "memory");
-  return result;
-#elif defined(__aarch64__)
-  register long x8 __asm__("x8") = number;
-  register long x0 __asm__("x0") = a;
-  register long x1 __asm__("x1") = b;
-  register long x2 __asm__("x2") = c;
-  register long x3 __asm__("x3") = d;
-  __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3) : "memory");
-  return x0;
-#endif
-}
 
 /* The connection to the agent once it says that the network is there. */
 static int wait_for_agent(void) {
@@ -76,7 +60,7 @@ static int become(char **arguments, char **environment) {
   }
 }
 
-__attribute__((used)) static void begin(long *stack) {
+static void begin(long *stack) {
   long count = stack[0];
   char **arguments = (char **)(stack + 1);
   int code = 0;
@@ -88,9 +72,3 @@ __attribute__((used)) static void begin(long *stack) {
   }
   call(SYS_exit_group, code, 0, 0, 0);
 }
-
-#if defined(__x86_64__)
-__asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp\n call begin\n");
-#elif defined(__aarch64__)
-__asm__(".globl _start\n_start: mov x29, #0\n mov x30, #0\n mov x0, sp\n b begin\n");
-#endif

@@ -17,7 +17,8 @@
 #include <linux/capability.h>
 #include <linux/fcntl.h>
 #include <linux/fs.h>
-#include <sys/syscall.h>
+
+#include "system.h"
 
 enum { END, ENTER, LEAVE, BASE, LIFT, CREATE, WRITE, CLOSE, SYMLINK, LINK, FIFO, WHITEOUT, OWNER, XATTR, MODE, TIME };
 
@@ -39,31 +40,6 @@ static char data[MAX_DATA + 1] __attribute__((aligned(8)));
 /* The root, the directory in which the targets of hard links begin, and the file that is being written. */
 static long root, base, file;
 static long omitted;
-
-static long call(long number, long a, long b, long c, long d, long e) {
-#if defined(__x86_64__)
-  long result;
-  register long r10 __asm__("r10") = d;
-  register long r8 __asm__("r8") = e;
-  __asm__ volatile("syscall" : "=a"(result) : "a"(number), "D"(a), "S"(b), "d"(c), "r"(r10), "r"(r8) : "rcx", "r11", "memory");
-  return result;
-#elif defined(__aarch64__)
-  register long x8 __asm__("x8") = number;
-  register long x0 __asm__("x0") = a;
-  register long x1 __asm__("x1") = b;
-  register long x2 __asm__("x2") = c;
-  register long x3 __asm__("x3") = d;
-  register long x4 __asm__("x4") = e;
-  __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
-  return x0;
-#endif
-}
-
-static long length_of(const char *text) {
-  long length = 0;
-  while (text[length]) length++;
-  return length;
-}
 
 /* Exits if a system call failed. */
 static long must(long result) {
@@ -204,7 +180,7 @@ static void perform(void) {
   }
 }
 
-__attribute__((used)) static void begin(long *stack) {
+static void begin(long *stack) {
   if (stack[0] != 2) must(-EINVAL);
   confine((char *)stack[2]);
   for (receive(&step, sizeof step); step.type != END; receive(&step, sizeof step)) {
@@ -219,9 +195,3 @@ __attribute__((used)) static void begin(long *stack) {
   must(call(SYS_write, 1, (long)&omitted, sizeof omitted, 0, 0));
   call(SYS_exit_group, 0, 0, 0, 0, 0);
 }
-
-#if defined(__x86_64__)
-__asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp\n call begin\n");
-#elif defined(__aarch64__)
-__asm__(".globl _start\n_start: mov x29, #0\n mov x30, #0\n mov x0, sp\n b begin\n");
-#endif

@@ -8,6 +8,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import { runOrThrow, type Command } from '../../../host/command.js';
+import { nativeScript } from '../../../host/native.js';
 import { versionProblem } from '../../../host/program-versions.js';
 import { VolumeError } from '../volume-error.js';
 import { exportPathIn, ganeshaConfig } from './ganesha-config.js';
@@ -20,9 +21,6 @@ const NOT_FOUND = 127;
 const MAX_REASON_LENGTH = 300;
 /** A server that works complains of D-Bus and Kerberos too. */
 const NOISE = ['gsh_backtrace', ' :DBUS :', ' :NFS CB :'];
-/** With the system bus, it would take the name of a Ganesha that the machine runs for itself. */
-const START =
-  'mount --bind -- "$1" "$2" && shift 2 && DBUS_SYSTEM_BUS_ADDRESS=unix:path=/dev/null exec ganesha.nfsd "$@" >/dev/null';
 
 /** The last message of the worst level, without its prefix. A backtrace may follow it in the log. */
 export function reasonIn(log: string): string {
@@ -58,7 +56,7 @@ export class Ganesha {
     for (const made of [exportPathIn(directory), this.file('recovery')]) await mkdir(made, { recursive: true });
     await writeFile(this.file('ganesha.conf'), ganeshaConfig({ volume, term, directory, isRestart, major }));
     const files = ['-f', this.file('ganesha.conf'), '-p', this.file('pid'), '-L', this.file('log')];
-    const shell = ['sh', '-c', START, 'sh', path, exportPathIn(directory), ...files];
+    const shell = ['sh', '-c', nativeScript('shell/nfs-server.sh'), 'sh', path, exportPathIn(directory), ...files];
     const { code, stderr } = await this.deps.command.run('unshare', ['--mount', '--propagation', 'slave', ...shell]);
     if (code === NOT_FOUND) throw new VolumeError('NFS-Ganesha is not installed (Debian: nfs-ganesha-vfs)');
     if (code !== 0) throw new VolumeError(`the NFS server did not start: ${stderr.trim() || (await this.lastLog())}`);
