@@ -2,11 +2,10 @@
  * Lets machines join through a witness when the full peers are behind NATs: connections to its API port are forwarded to one of them,
  * still encrypted. The port is opened only once such a peer is seen.
  */
-import { createServer, type Server, type Socket } from 'node:net';
-import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { ConnectionLimit, TcpForwarder, type TcpAddress } from '../../host/tcp-forwarder.js';
 import type { PeerMesh } from '../../p2p/peer-mesh.js';
 
 /** The mesh stream that carries a join. */
@@ -17,14 +16,24 @@ const CONNECTION_MS = 15_000;
 
 export class JoinForwarder implements Service {
   readonly name = 'join-gateway';
-  private server: Server | undefined;
-  private readonly sockets = new Set<Socket>();
+  private readonly forwarder = new TcpForwarder({
+    limit: new ConnectionLimit(MAX_JOINS),
+    dial: (client) => {
+      client.once(
+        'close',
+        this.deps.clock.timer(CONNECTION_MS, () => client.destroy()),
+      );
+      return this.mesh.openStream(this.target() ?? '', JOIN_PROTOCOL);
+    },
+    onDialError: (error) => this.deps.log.debug('cannot forward a join', { error: errorText(error) }),
+  });
+  private isOpened = false;
   private ignore: () => void = () => undefined;
 
   constructor(
     private readonly deps: { readonly clock: Clock; readonly log: Logger },
     private readonly mesh: PeerMesh,
-    private readonly at: { readonly host: string; readonly port: number },
+    private readonly at: TcpAddress,
   ) {}
 
   start(): Promise<void> {
@@ -35,8 +44,7 @@ export class JoinForwarder implements Service {
 
   stop(): Promise<void> {
     this.ignore();
-    this.server?.close();
-    for (const socket of this.sockets) socket.destroy();
+    this.forwarder.close();
     return Promise.resolve();
   }
 
@@ -46,28 +54,15 @@ export class JoinForwarder implements Service {
   }
 
   private listenIfNeeded(): void {
-    if (this.server || this.target() === undefined) return;
-    const server = createServer({ allowHalfOpen: true }, (socket) => void this.forward(socket));
-    this.server = server;
-    server.maxConnections = MAX_JOINS;
-    server.on('error', (error) =>
-      this.deps.log.warn('machines cannot join through this witness', { port: this.at.port, error: errorText(error) }),
+    if (this.isOpened || this.target() === undefined) return;
+    this.isOpened = true;
+    this.forwarder.listen(this.at).then(
+      (port) => this.mesh.setAttribute('joinPort', port),
+      (error: unknown) =>
+        this.deps.log.warn('machines cannot join through this witness', {
+          port: this.at.port,
+          error: errorText(error),
+        }),
     );
-    server.listen(this.at, () => this.mesh.setAttribute('joinPort', (server.address() as { port: number }).port));
-  }
-
-  private async forward(socket: Socket): Promise<void> {
-    const cancel = this.deps.clock.timer(CONNECTION_MS, () => socket.destroy());
-    this.sockets.add(socket.on('error', () => undefined));
-    try {
-      const stream = await this.mesh.openStream(this.target() ?? '', JOIN_PROTOCOL);
-      await Promise.all([pipeline(socket, stream), pipeline(stream, socket)]);
-    } catch (error) {
-      this.deps.log.debug('a forwarded join ended', { error: errorText(error) });
-      socket.destroy();
-    } finally {
-      cancel();
-      this.sockets.delete(socket);
-    }
   }
 }

@@ -1,5 +1,5 @@
 /** Messages on a byte stream: four bytes of length, then a JSON object. Readers ignore fields that they do not know. */
-import { pipeline, type Duplex } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import { isRecord } from '../../base/is-record.js';
 import { parseJson, stringifyJson } from '../../base/json.js';
 import { ApiError, badRequest, tooLarge, type StatusReason } from '../../api/errors.js';
@@ -75,13 +75,4 @@ export function checkReply(reply: Message): Message {
   const { code, reason, message } = isRecord(error) ? error : ({} as Message);
   const isFailure = typeof code === 'number' && Number.isInteger(code) && code >= 400 && code < 600;
   throw new ApiError(isFailure ? code : 500, plainText(reason, 64) as StatusReason, plainText(message, 2048));
-}
-
-/** Copies both ways, with half-close. A failure of one ends both. */
-export function splice(a: Duplex, b: Duplex): void {
-  const abort = (error: Error | null) => {
-    if (error) for (const stream of [a, b]) stream.destroy(error);
-  };
-  pipeline(a, b, abort);
-  pipeline(b, a, abort);
 }

@@ -5,17 +5,17 @@ import type { Duplex } from 'node:stream';
 import { ApiError, serviceUnavailable } from '../../api/errors.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Service } from '../../base/lifecycle.js';
+import { dialTcp, splice, type TcpAddress } from '../../host/tcp-forwarder.js';
 import { candidatesOf, choose, isNodeLoopback } from '../../node/proxy/endpoints.js';
 import { reachableSlices, type EndpointHosts } from '../../node/proxy/host-endpoints.js';
 import type { Caller, Link, StreamTaker } from '../links/link.js';
-import { plainText, splice } from '../links/messages.js';
+import { plainText } from '../links/messages.js';
 import type { FederationEnvironment } from '../part.js';
 import type { Catalog } from './catalog.js';
 import { FeedWriter, WATCH } from './feed.js';
 import { digestOf } from './resources.js';
 
 export const CONNECT = 'services.v1.connect';
-export const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
 /** For one endpoint; then the next is tried. */
 const CONNECT_MS = 2_000;
 const MAX_ATTEMPTS = 3;
@@ -124,8 +124,8 @@ export class Exporter implements Service {
     throw serviceUnavailable('no endpoint of the Service answers');
   }
 
-  private async dial({ host, port }: { readonly host: string; readonly port: number }): Promise<Socket | undefined> {
-    const socket = connect({ host, port, ...SOCKET_OPTIONS }).on('error', () => undefined);
+  private async dial(address: TcpAddress): Promise<Socket | undefined> {
+    const socket = dialTcp(address);
     const cancel = this.deps.clock.timer(CONNECT_MS, () => socket.destroy(new Error('no answer')));
     const isConnected = await once(socket, 'connect').then(Boolean, () => false);
     cancel();

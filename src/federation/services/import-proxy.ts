@@ -3,16 +3,16 @@
  * publishes that as an endpoint of the import, and carries the connections over the link. No address of the other cluster is ever
  * used here, so the ranges of the two may overlap.
  */
-import { once } from 'node:events';
-import { createServer, type Server, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
-import { splice } from '../links/messages.js';
+import { ConnectionLimit, TcpForwarder } from '../../host/tcp-forwarder.js';
 import type { FederationEnvironment } from '../part.js';
 import type { Catalog } from './catalog.js';
-import { CONNECT, SOCKET_OPTIONS } from './exporter.js';
+import { CONNECT } from './exporter.js';
 import { digestOf } from './resources.js';
 import { proxyNodeOf, importedSlice, syncSlices } from './slices.js';
 
@@ -33,9 +33,8 @@ interface Route {
 }
 
 interface Listener {
-  readonly server: Server;
+  readonly forwarder: TcpForwarder;
   readonly port: number;
-  readonly sockets: Set<Socket>;
 }
 
 export class ImportProxy implements Service {
@@ -43,7 +42,7 @@ export class ImportProxy implements Service {
   private readonly controller: Controller;
   /** By namespace, then by address and route. */
   private readonly listeners = new Map<string, Map<string, Listener>>();
-  private connections = 0;
+  private readonly limit = new ConnectionLimit(MAX_CONNECTIONS);
   private ignore: () => void = () => undefined;
   private readonly results;
 
@@ -111,20 +110,17 @@ export class ImportProxy implements Service {
     const listeners = this.listeners.get(route.namespace) ?? new Map<string, Listener>();
     const known = listeners.get(key);
     if (known) return known.port;
+    const forwarder = new TcpForwarder({ limit: this.limit, dial: (client) => this.dial(route, client) });
     for (let attempt = 0; attempt < MAX_PORT_ATTEMPTS; attempt++) {
       const port = FIRST_PORT + (digestOf(key, String(attempt)).readUInt32BE() % PORTS);
-      const sockets = new Set<Socket>();
-      const server = createServer(SOCKET_OPTIONS, (socket) => void this.carry(route, socket, sockets));
       try {
-        await once(server.listen(port, host), 'listening');
+        await forwarder.listen({ host, port });
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') continue;
         this.deps.log.debug('cannot listen for an imported Service', { host, error: errorText(error) });
         return undefined;
       }
-      // A failed accept concerns one connection only.
-      server.on('error', () => undefined);
-      this.listeners.set(route.namespace, listeners.set(key, { server, port, sockets }));
+      this.listeners.set(route.namespace, listeners.set(key, { forwarder, port }));
       return port;
     }
     return undefined;
@@ -132,43 +128,27 @@ export class ImportProxy implements Service {
 
   private closeOthers(namespace: string, used: ReadonlySet<string>): void {
     const listeners = this.listeners.get(namespace);
-    for (const [key, { server, sockets }] of listeners ?? []) {
+    for (const [key, { forwarder }] of listeners ?? []) {
       if (used.has(key)) continue;
-      server.close();
-      for (const socket of sockets) socket.destroy();
+      forwarder.close();
       listeners?.delete(key);
     }
     if (listeners?.size === 0) this.listeners.delete(namespace);
   }
 
-  private async carry({ clusterId, ...route }: Route, socket: Socket, sockets: Set<Socket>): Promise<void> {
-    socket.on('error', () => undefined);
+  private async dial({ clusterId, ...route }: Route, socket: Socket): Promise<Duplex | undefined> {
     const link = this.deps.links.list().find((one) => one.clusterId === clusterId);
-    if (!link?.accepted.includes(route.namespace) || this.connections >= MAX_CONNECTIONS) return reset(socket);
-    this.connections++;
-    sockets.add(socket);
-    socket.once('close', () => {
-      this.connections--;
-      sockets.delete(socket);
-    });
+    if (!link?.accepted.includes(route.namespace)) return undefined;
     try {
       // For session affinity.
       const client = digestOf(this.deps.links.clusterId, socket.remoteAddress ?? '').toString('hex', 0, 8);
       const stream = await link.openStream(CONNECT, { ...route, client });
-      // Before `splice` closes it: a client must not take a broken stream for a complete response.
-      stream.once('error', () => reset(socket));
-      splice(socket, stream);
       this.results.inc({ link: link.name, result: 'connected' });
+      return stream;
     } catch (error) {
       this.results.inc({ link: link.name, result: 'failed' });
       this.deps.log.debug('cannot connect to an imported Service', { ...route, error: errorText(error) });
-      reset(socket);
+      return undefined;
     }
   }
-}
-
-/** A socket that is already shutting down cannot be reset. */
-function reset(socket: Socket): void {
-  if (socket.destroyed || socket.writableEnded) socket.destroy();
-  else socket.resetAndDestroy();
 }

@@ -1,8 +1,8 @@
 /** The loopback address at which this machine's kernel finds one volume's NFS server, wherever that runs. */
-import { once } from 'node:events';
-import { createServer, type Socket } from 'node:net';
-import { pipeline } from 'node:stream/promises';
+import type { Socket } from 'node:net';
+import { Duplex, PassThrough } from 'node:stream';
 import { errorText, type Logger } from '../../../base/log.js';
+import { ConnectionLimit, resetConnection, TcpForwarder } from '../../../host/tcp-forwarder.js';
 import { VolumeError } from '../volume-error.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 import { CLIENT_PORTS, loopbackAddressOf, TUNNEL_PORT } from './plan.js';
@@ -16,12 +16,14 @@ export interface NfsTunnelDeps {
 export class NfsTunnel {
   /** What a server answered last. */
   known: { readonly node: string; readonly term: number } | undefined;
-  private readonly listener = createServer(
-    { noDelay: true, pauseOnConnect: true },
-    (socket) => void this.carry(socket),
-  );
-  /** With the node that each leads to. */
-  private readonly connections = new Map<Socket, string>();
+  private readonly forwarder = new TcpForwarder({
+    limit: new ConnectionLimit(CLIENT_PORTS.last),
+    dial: (client) => this.dial(client),
+    onDialError: (error) =>
+      this.deps.log.debug('an NFS connection failed', { volume: this.volume, error: errorText(error) }),
+  });
+  /** The node that each connection leads to. */
+  private readonly nodes = new WeakMap<Socket, string>();
 
   constructor(
     private readonly deps: NfsTunnelDeps,
@@ -29,24 +31,20 @@ export class NfsTunnel {
   ) {}
 
   get isIdle(): boolean {
-    return this.connections.size === 0;
+    return this.forwarder.clients.size === 0;
   }
 
   async listen(): Promise<void> {
-    if (this.listener.listening) return;
-    await once(this.listener.listen(TUNNEL_PORT, loopbackAddressOf(this.volume)), 'listening');
-    // A failed accept concerns one connection.
-    this.listener.on('error', () => undefined);
+    await this.forwarder.listen({ host: loopbackAddressOf(this.volume), port: TUNNEL_PORT });
   }
 
   close(): void {
-    this.listener.close();
-    this.leadTo(undefined);
+    this.forwarder.close();
   }
 
   /** Ends the connections to other nodes: one to a machine without power would otherwise hang for minutes. */
   leadTo(node: string | undefined): void {
-    for (const [socket, to] of this.connections) if (to !== node) socket.destroy();
+    for (const client of this.forwarder.clients) if (this.nodes.get(client) !== node) resetConnection(client);
   }
 
   /** Has the node serve the volume, and returns the volume's term. */
@@ -65,25 +63,18 @@ export class NfsTunnel {
     return term;
   }
 
-  private async carry(socket: Socket): Promise<void> {
-    socket.on('error', () => socket.destroy());
+  private async dial(socket: Socket): Promise<Duplex | undefined> {
     const node = this.deps.serverOf(this.volume);
     // NFS believes the user ids that a client names, so only root on this machine may be one.
     const isRoot = socket.remoteAddress?.startsWith('127.') && (socket.remotePort ?? Infinity) <= CLIENT_PORTS.last;
-    if (!isRoot || node === undefined) return void socket.destroy();
+    if (!isRoot || node === undefined) return undefined;
     const ended = new AbortController();
-    socket.once('close', () => ended.abort());
-    this.connections.set(socket, node);
-    try {
-      const options = { data: socket, signal: ended.signal };
-      const answer = await this.deps.calls.call(node, 'nfs.connect', { volume: this.volume }, options);
-      this.note(node, answer);
-      await pipeline(answer.content, socket);
-    } catch (error) {
-      this.deps.log.debug('an NFS connection ended', { volume: this.volume, node, error: errorText(error) });
-    } finally {
-      this.connections.delete(socket);
-      socket.destroy();
-    }
+    // NFS has no half-close, and a server without power would never answer one.
+    socket.once('end', () => socket.destroy()).once('close', () => ended.abort());
+    this.nodes.set(socket, node);
+    const options = { data: new PassThrough(), signal: ended.signal };
+    const answer = await this.deps.calls.call(node, 'nfs.connect', { volume: this.volume }, options);
+    this.note(node, answer);
+    return Duplex.from({ readable: answer.content, writable: options.data });
   }
 }
