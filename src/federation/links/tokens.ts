@@ -2,16 +2,17 @@
  * Link tokens. A token has the addresses of the cluster that made it, the hash of its CA, and a secret of which that cluster stores
  * only the hash. Neither its text nor its record has the form of a join token's, so neither is accepted as the other.
  */
-import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto';
+import { createHash, type X509Certificate } from 'node:crypto';
 import { ApiError, badRequest } from '../../api/errors.js';
 import type { Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Random } from '../../base/random.js';
+import { hasExpired, newSecret, TokenFormat } from '../../security/ca/token-format.js';
 import { authoritiesIn, grantsIn, isAddress, isLabel, MAX_ADDRESSES, validItems } from './description.js';
 import type { Grants } from './link.js';
-import { parseStored, TOKEN_PREFIX, type RecordStore } from './records.js';
+import { TOKEN_PREFIX, type RecordStore } from './records.js';
 
-const PREFIX = 'skeinlink1.';
+const FORMAT = new TokenFormat('skeinlink', (hash) => hash.toString('base64url'));
 const MAX_TOKENS = 64;
 
 export interface LinkToken {
@@ -26,15 +27,15 @@ export interface TokenTerms extends Grants {
   readonly name?: string | undefined;
 }
 
-const sha256 = (data: string | Buffer) => createHash('sha256').update(data).digest('base64url');
-export const hashOf = (certificate: X509Certificate): string => sha256(certificate.raw);
+export const hashOf = ({ raw }: X509Certificate): string => createHash('sha256').update(raw).digest('base64url');
 
 /** Throws a 400. */
 export function parseLinkToken(text: unknown): LinkToken {
-  if (typeof text !== 'string' || !text.startsWith(PREFIX)) {
+  const value = typeof text === 'string' ? FORMAT.decode(text) : 'other kind';
+  if (value === 'other version') throw badRequest('the link token is of a version that this skein does not know');
+  if (value === 'other kind') {
     throw badRequest('this is not a link token: create one with `skein link token` on the other cluster');
   }
-  const value = parseStored(Buffer.from(text.slice(PREFIX.length), 'base64url').toString());
   const { id, secret, caHash, addresses: listed } = isRecord(value) ? value : ({} as Record<string, unknown>);
   const addresses = validItems(listed, isAddress, MAX_ADDRESSES);
   if (!isLabel(id) || typeof secret !== 'string' || typeof caHash !== 'string' || addresses.length === 0) {
@@ -56,22 +57,20 @@ export class LinkTokens {
       throw badRequest(`there are already ${MAX_TOKENS} unused link tokens`);
     }
     const id = Buffer.from(random.bytes(8)).toString('hex');
-    const secret = Buffer.from(random.bytes(32)).toString('base64url');
+    const secret = newSecret(random);
     const caHash = this.caHash();
     const expiresMs = clock.nowMs() + ttlMs;
-    await store.create(TOKEN_PREFIX + id, { ...terms, secretHash: sha256(secret), caHash, expiresMs });
+    await store.create(TOKEN_PREFIX + id, { ...terms, secretHash: FORMAT.hash(secret), caHash, expiresMs });
     const token: LinkToken = { id, secret, caHash, addresses: addresses.slice(0, MAX_ADDRESSES) };
-    return PREFIX + Buffer.from(JSON.stringify(token)).toString('base64url');
+    return FORMAT.encode(token);
   }
 
   /** Throws a 401 unless the token is valid. A key rotation ends the tokens made before it. */
   async check(id: unknown, secret: unknown): Promise<TokenTerms> {
     const record = isLabel(id) ? (await this.deps.store.read()).get(TOKEN_PREFIX + id) : undefined;
-    if (!isRecord(record) || typeof secret !== 'string' || !this.isLive(record)) throw invalidToken();
-    const { secretHash, name } = record;
-    if (!timingSafeEqual(Buffer.from(sha256(String(secretHash))), Buffer.from(sha256(sha256(secret))))) {
-      throw invalidToken();
-    }
+    const isRight = typeof secret === 'string' && FORMAT.matches(secret, isRecord(record) && record['secretHash']);
+    if (!isRight || !isRecord(record) || !this.isLive(record)) throw invalidToken();
+    const { name } = record;
     return { ...grantsIn(record), ...(isLabel(name) ? { name } : {}) };
   }
 
@@ -93,7 +92,7 @@ export class LinkTokens {
   }
 
   private isLive({ expiresMs, caHash }: Record<string, unknown>): boolean {
-    return typeof expiresMs === 'number' && this.deps.clock.nowMs() < expiresMs && caHash === this.caHash();
+    return !hasExpired(expiresMs, this.deps.clock.nowMs()) && caHash === this.caHash();
   }
 
   private caHash(): string {

@@ -2,9 +2,9 @@
  * Join tokens: `skein1.` and base64url of JSON. A token says where to join, pins the CA's hash, and carries a secret that
  * the cluster keeps only as a hash, in a Secret of the form of Kubernetes' bootstrap tokens.
  */
-import { createHash, timingSafeEqual } from 'node:crypto';
 import { rfc3339, type Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
+import { hasExpired, newSecret, TokenFormat } from './token-format.js';
 
 export type JoinErrorCode =
   | 'malformed-token'
@@ -65,7 +65,12 @@ export interface TokenStore {
   put(record: TokenRecord): Promise<void>;
 }
 
-const PREFIX = 'skein1.';
+const FORMAT = new TokenFormat('skein', (hash) => `sha256:${hash.toString('hex')}`);
+const PROBLEMS = {
+  'other kind': `it does not begin with "${FORMAT.prefix}"`,
+  'other version': 'it is of a version that this skein does not know',
+  damaged: 'it is damaged or was not copied completely',
+};
 const ID_ALPHABET = 'abcdefghijklmnopqrstuvwxyz0123456789';
 
 /** Makes a token and stores its record. */
@@ -83,7 +88,7 @@ export async function createToken(
   },
 ): Promise<string> {
   const id = Array.from({ length: 6 }, () => ID_ALPHABET[deps.random.int(ID_ALPHABET.length)]).join('');
-  const secret = Buffer.from(deps.random.bytes(32)).toString('base64url');
+  const secret = newSecret(deps.random);
   const expiresMs = deps.clock.nowMs() + request.ttlMs;
   const role = request.worker ? { worker: true as const } : {};
   await deps.store.put({
@@ -101,7 +106,7 @@ export async function createToken(
 
 export function formatToken(token: JoinToken): string {
   const { addresses, caHash, id, secret, expiresMs, dials, worker, clusterId } = token;
-  const json = JSON.stringify({
+  return FORMAT.encode({
     a: addresses,
     h: caHash,
     i: id,
@@ -111,28 +116,18 @@ export function formatToken(token: JoinToken): string {
     w: worker,
     c: clusterId,
   });
-  return PREFIX + Buffer.from(json).toString('base64url');
 }
 
 /** Reads a token. Throws a {@link JoinError} that says what is wrong with it, without showing the secret. */
 export function parseToken(text: string, nowMs: number): JoinToken {
-  const trimmed = text.trim();
   const malformed = (why: string) => new JoinError('malformed-token', `this is not a join token: ${why}`);
-  if (!trimmed.startsWith(PREFIX)) {
-    if (/^skein\d+\./.test(trimmed)) throw malformed('it is of a version that this skein does not know');
-    throw malformed(`it does not begin with "${PREFIX}"`);
-  }
-  let fields: Record<string, unknown>;
-  try {
-    fields = JSON.parse(Buffer.from(trimmed.slice(PREFIX.length), 'base64url').toString()) as Record<string, unknown>;
-  } catch {
-    throw malformed('it is damaged or was not copied completely');
-  }
+  const fields = FORMAT.decode(text);
+  if (typeof fields === 'string') throw malformed(PROBLEMS[fields]);
   const { a, h, i, s, e, d, w, c } = fields;
   const addresses = Array.isArray(a) ? a.filter((address) => typeof address === 'string') : [];
   if (addresses.length === 0 || typeof h !== 'string' || typeof i !== 'string' || typeof s !== 'string')
     throw malformed('a part of it is missing');
-  if (typeof e !== 'number') throw malformed('it has no expiry');
+  if (typeof e !== 'number' || e < 0) throw malformed('it has no expiry');
   const token = {
     addresses,
     caHash: h,
@@ -143,23 +138,17 @@ export function parseToken(text: string, nowMs: number): JoinToken {
     ...(w === true ? { worker: true as const } : {}),
     ...(typeof c === 'string' ? { clusterId: c } : {}),
   };
-  if (nowMs > token.expiresMs) throw expired(token.expiresMs);
+  if (hasExpired(token.expiresMs, nowMs)) throw expired(token.expiresMs);
   return token;
 }
 
-export function hashSecret(secret: string): string {
-  return `sha256:${createHash('sha256').update(secret).digest('hex')}`;
-}
+export const hashSecret = (secret: string): string => FORMAT.hash(secret);
 
 /** Throws a {@link JoinError} unless the token is known, not expired, and its secret right. */
 export function checkToken(record: TokenRecord | undefined, secret: string, nowMs: number): void {
-  // Compared even when the token is unknown, so that the time taken tells nothing.
-  const actual = Buffer.from(hashSecret(secret));
-  const wanted = Buffer.from(record?.secretHash ?? hashSecret(''));
-  const equal = actual.length === wanted.length && timingSafeEqual(actual, wanted);
-  if (!record || !equal)
+  if (!FORMAT.matches(secret, record?.secretHash) || !record)
     throw new JoinError('unknown-token', 'the join token is not known to the cluster; it may have been revoked');
-  if (nowMs > record.expiresMs) throw expired(record.expiresMs);
+  if (hasExpired(record.expiresMs, nowMs)) throw expired(record.expiresMs);
 }
 
 function expired(expiresMs: number): JoinError {
