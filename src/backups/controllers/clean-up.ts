@@ -1,4 +1,4 @@
-/** Applies a schedule's retention after a backup. It removes nothing unless a majority confirms, and says why it removes each backup. */
+/** Applies a schedule's retention after a backup. It removes nothing unless a majority confirms, and logs why it keeps or removes each backup. */
 import { listed, type StoredBackup } from '../../api/backups/catalog.js';
 import {
   BACKUPRESTORES,
@@ -15,13 +15,13 @@ import { errorText } from '../../base/log.js';
 import type { OpenTarget } from './actions.js';
 import { lastBackups } from './last-backups.js';
 import type { BackupControllerDeps } from './object-controller.js';
-import { expiredBackups, reasonToRemove } from './retention.js';
+import { planRetention, type Verdict } from './retention.js';
 
 const MAX_LISTED = 200;
-const MAX_TOLD = 5;
+const MAX_NAMED = 5;
 
 export const firstFew = (texts: readonly string[], separator = '; '): string =>
-  [...texts.slice(0, MAX_TOLD), ...(texts.length > MAX_TOLD ? [`and ${texts.length - MAX_TOLD} more`] : [])].join(
+  [...texts.slice(0, MAX_NAMED), ...(texts.length > MAX_NAMED ? [`and ${texts.length - MAX_NAMED} more`] : [])].join(
     separator,
   );
 
@@ -39,18 +39,21 @@ export async function cleanUp(
   try {
     backups = await target.list();
     if (!actions.hasMajority()) return shown(backups);
-    const expired = await removable(deps, schedule, target, backups, { id, result });
+    const verdicts = await judge(deps, schedule, target, backups, { id, result });
+    for (const { backup, keep, reason } of verdicts)
+      if (keep) log.info('keeping a backup', { backup: backup.id, reason });
+    const expired = verdicts.filter(({ keep }) => !keep);
     // After a failure the target may be full, and holds data that nothing names.
     const isGood = result === 'Succeeded';
     const prunes = expired.length > 0 || !isGood || schedule.status?.retentionFailure !== undefined;
     // Last, so that it covers the claims and the policy that were just read.
     if (prunes && !(await majority.confirm())) return shown(backups);
     if (expired.length > 0) {
-      await target.forget(expired.flatMap(({ manifest, parts }) => [manifest ?? [], parts].flat()));
-      for (const backup of expired) log.info('removed a backup', { backup: backup.id, reason: reasonToRemove(backup) });
-      const told = expired.map((backup) => `${backup.id}: ${reasonToRemove(backup)}`);
-      events.event(schedule, 'Normal', 'BackupRemoved', firstFew(told));
-      backups = backups.filter((backup) => !expired.includes(backup));
+      await target.forget(expired.flatMap(({ backup }) => [backup.manifest ?? [], backup.parts].flat()));
+      for (const { backup, reason } of expired) log.info('removed a backup', { backup: backup.id, reason });
+      const reasons = expired.map(({ backup, reason }) => `${backup.id}: ${reason}`);
+      events.event(schedule, 'Normal', 'BackupRemoved', firstFew(reasons));
+      backups = backups.filter((one) => !expired.some(({ backup }) => backup === one));
     }
     if (prunes) await target.prune(isGood);
     return { ...shown(backups), retentionFailure: undefined };
@@ -60,20 +63,20 @@ export async function cleanUp(
   }
 }
 
-async function removable(
+async function judge(
   { client, clock, actions, events, log }: BackupControllerDeps,
   schedule: BackupSchedule,
   target: OpenTarget,
   backups: readonly StoredBackup[],
   { id, result }: { readonly id: string; readonly result: Run['result'] },
-): Promise<StoredBackup[]> {
+): Promise<Verdict[]> {
   const name = schedule.metadata.name ?? '';
   // The backup may have taken hours, in which the policy was changed.
   const { spec } = await client.get<BackupSchedule>(BACKUPSCHEDULES, '', name);
   const restores = (await client.list<BackupRestore>(BACKUPRESTORES)).items.filter((one) => !isFinished(one));
   const inUse = restores.flatMap((restore) => restore.status?.backup ?? restore.spec.backup ?? []);
   const own = backups.filter((backup) => backup.cluster === actions.clusterId && backup.schedule === name);
-  const expired = expiredBackups(own, {
+  const verdicts = planRetention(own, {
     cluster: actions.clusterId,
     schedule: name,
     policy: spec.retention ?? DEFAULT_RETENTION,
@@ -81,7 +84,8 @@ async function removable(
     pinned: new Set(result === 'Failed' ? inUse : [...inUse, id]),
     failed: result === 'Failed' ? id : undefined,
   });
-  if (expired.length === 0) return [];
+  const expired = verdicts.flatMap(({ backup, keep }) => (keep ? [] : [backup]));
+  if (expired.length === 0) return verdicts;
   const manifestOf = (backup: StoredBackup) =>
     target.manifestOf(backup).catch((error: unknown) => {
       log.warn('failed to read the manifest of a backup', { backup: backup.id, error: errorText(error) });
@@ -93,7 +97,10 @@ async function removable(
     (await client.list(PERSISTENTVOLUMECLAIMS)).items,
     manifestOf,
   );
-  const told = [...spared].map(([backup, claims]) => `${backup.id} may be the last with ${firstFew(claims, ', ')}`);
-  if (told.length > 0) events.event(schedule, 'Normal', 'BackupKept', firstFew(told));
-  return expired.filter((backup) => !spared.has(backup));
+  const notes = [...spared].map(([backup, claims]) => `${backup.id} may be the last with ${firstFew(claims, ', ')}`);
+  if (notes.length > 0) events.event(schedule, 'Normal', 'BackupKept', firstFew(notes));
+  return verdicts.map((verdict) => {
+    const claims = spared.get(verdict.backup);
+    return claims ? { ...verdict, keep: true, reason: `it may be the last with ${firstFew(claims, ', ')}` } : verdict;
+  });
 }

@@ -1,5 +1,5 @@
 /**
- * Which backups to remove. Pure.
+ * Which backups to keep and which to remove, with a reason for each. Pure.
  *
  * | backup | removed |
  * |---|---|
@@ -29,15 +29,18 @@ const PERIOD_OF: Readonly<Record<keyof Retention, (backup: StoredBackup) => stri
 };
 
 /** Periods without a backup do not count, so neither a long outage nor a wrong clock empties the repository. */
-function keptBy(policy: Retention, newestFirst: readonly StoredBackup[]): StoredBackup[] {
+function keptBy(policy: Retention, newestFirst: readonly StoredBackup[]): [StoredBackup, string][] {
   const kept = RETENTION_PERIODS.flatMap((period) => {
     const newest = new Map<string | number, StoredBackup>();
     for (const backup of newestFirst) {
       if (!newest.has(PERIOD_OF[period](backup))) newest.set(PERIOD_OF[period](backup), backup);
     }
-    return [...newest.values()].slice(0, policy[period] ?? 0);
+    const count = policy[period] ?? 0;
+    return [...newest.values()]
+      .slice(0, count)
+      .map((backup, i): [StoredBackup, string] => [backup, `${period} ${i + 1} of ${count}`]);
   });
-  return [...newestFirst.slice(0, 1), ...kept];
+  return newestFirst[0] ? [...kept, [newestFirst[0], 'the newest']] : [];
 }
 
 /** Whether it has all of at least the namespaces that it does not name. */
@@ -53,25 +56,48 @@ export interface RetentionScope {
   readonly failed?: string | undefined;
 }
 
-/** `backups` has the newest first. */
-export function expiredBackups(backups: readonly StoredBackup[], scope: RetentionScope): StoredBackup[] {
+export interface Verdict {
+  readonly backup: StoredBackup;
+  readonly keep: boolean;
+  readonly reason: string;
+}
+
+/** Returns a verdict for each backup of the scope's cluster and schedule. `backups` has the newest first. */
+export function planRetention(backups: readonly StoredBackup[], scope: RetentionScope): Verdict[] {
   const own = backups.filter(({ cluster, schedule }) => cluster === scope.cluster && schedule === scope.schedule);
   const complete = own.filter((backup) => backup.complete);
   const sinceMs = complete[0]?.timeMs ?? -Infinity;
   const usable = own.filter(isUsable);
   const others = own.filter((backup) => backup.manifest !== undefined && !isUsable(backup) && backup.timeMs >= sinceMs);
+  const groups = new Map([
+    ['complete backups', complete],
+    ['usable backups', usable],
+    ['incomplete backups', others],
+  ]);
   // So no namespace's problems change which backups another one keeps.
-  const byNamespace = Array.from(new Set(usable.flatMap(({ affected }) => affected)), (namespace) =>
-    usable.filter(({ affected }) => !affected.includes(namespace)),
-  );
-  const kept = new Set([complete, usable, others, ...byNamespace].flatMap((group) => keptBy(scope.policy, group)));
-  const mayStillRun = ({ id, manifest, timeMs }: StoredBackup) =>
-    manifest === undefined && id !== scope.failed && scope.nowMs - timeMs < 2 * RUN_DEADLINE_MS;
-  return own.filter((backup) => !kept.has(backup) && !scope.pinned.has(backup.id) && !mayStillRun(backup));
+  for (const namespace of new Set(usable.flatMap(({ affected }) => affected)))
+    groups.set(
+      `good backups of namespace ${namespace}`,
+      usable.filter(({ affected }) => !affected.includes(namespace)),
+    );
+  const kept = new Map<StoredBackup, string>();
+  for (const [name, group] of groups) {
+    for (const [backup, rule] of keptBy(scope.policy, group))
+      if (!kept.has(backup)) kept.set(backup, `it is ${rule} among the ${name}`);
+  }
+  return own.map((backup) => {
+    const reason = kept.get(backup) ?? reasonToSpare(backup, scope);
+    return { backup, keep: reason !== undefined, reason: reason ?? reasonToRemove(backup) };
+  });
 }
 
-/** Why {@link expiredBackups} lets it go. */
-export function reasonToRemove(backup: StoredBackup): string {
+function reasonToSpare({ id, manifest, timeMs }: StoredBackup, scope: RetentionScope): string | undefined {
+  if (scope.pinned.has(id)) return 'it was just made, or a restore uses it';
+  const mayStillRun = manifest === undefined && id !== scope.failed && scope.nowMs - timeMs < 2 * RUN_DEADLINE_MS;
+  return mayStillRun ? 'it may still be running' : undefined;
+}
+
+function reasonToRemove(backup: StoredBackup): string {
   if (backup.manifest === undefined) return 'it was never finished';
   return backup.complete ? 'the retention policy no longer keeps it' : 'it is incomplete, and newer ones replace it';
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { backupId, type StoredBackup } from '../../../../src/api/backups/catalog.js';
 import type { Retention } from '../../../../src/api/backups/resources.js';
-import { expiredBackups, type RetentionScope } from '../../../../src/backups/controllers/retention.js';
+import { planRetention, type RetentionScope } from '../../../../src/backups/controllers/retention.js';
 
 const at = (time: string, more: Partial<StoredBackup> = {}): StoredBackup => {
   const timeMs = Date.parse(`${time}:00Z`);
@@ -29,10 +29,35 @@ function expired(policy: Retention, backups: readonly StoredBackup[], scope: Par
     pinned: new Set<string>(),
     ...scope,
   };
-  return expiredBackups(backups, all).map((backup) => backups.indexOf(backup));
+  return planRetention(backups, all).flatMap(({ backup, keep }) => (keep ? [] : [backups.indexOf(backup)]));
 }
 
 describe('the retention of backups', () => {
+  it('gives a reason for each backup that it keeps or removes', () => {
+    const backups = [
+      at('2026-03-05T03', INTERRUPTED),
+      at('2026-03-04T03', INCOMPLETE),
+      ...['2026-03-03T03', '2026-03-02T03', '2026-03-01T03', '2026-02-28T03'].map((time) => at(time)),
+      at('2026-02-27T03', INCOMPLETE),
+      at('2026-02-26T03', INTERRUPTED),
+    ];
+    const scope = { cluster: 'own', schedule: 'own', policy: { daily: 2 }, nowMs: backups[0]!.timeMs };
+    const verdicts = planRetention(backups, { ...scope, pinned: new Set([backups[4]!.id]) });
+    assert.deepEqual(
+      verdicts.map(({ keep, reason }) => `${keep ? 'keep' : 'remove'}: ${reason}`),
+      [
+        'keep: it may still be running',
+        'keep: it is daily 1 of 2 among the incomplete backups',
+        'keep: it is daily 1 of 2 among the complete backups',
+        'keep: it is daily 2 of 2 among the complete backups',
+        'keep: it was just made, or a restore uses it',
+        'remove: the retention policy no longer keeps it',
+        'remove: it is incomplete, and newer ones replace it',
+        'remove: it was never finished',
+      ],
+    );
+  });
+
   it('keeps the newest of each period', () => {
     // The first two are on a Monday.
     const backups = [
