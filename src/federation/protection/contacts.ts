@@ -54,18 +54,20 @@ export class Contacts {
 
   async run(signal: AbortSignal): Promise<void> {
     const { environment, state } = this.context;
-    const paced = (intervalMs: () => number, work: () => Promise<void>) => {
+    const paced = (step: string, intervalMs: () => number, work: () => Promise<void>) => {
       const pace = new Pace(environment.clock);
-      return everyTick(environment, signal, () => (pace.isDue(intervalMs()) ? work() : Promise.resolve()));
+      return everyTick(this.context, step, signal, () => (pace.isDue(intervalMs()) ? work() : Promise.resolve()));
     };
     const sites: readonly Site[] = state.witnessId === undefined ? [] : ['third', 'peer', 'own'];
     await Promise.all([
       paced(
+        'report',
         () => (this.isSteady() ? REPORT_MS : TICK_MS),
         () => this.hear(),
       ),
       ...sites.map((site) =>
         paced(
+          `lease at the ${site} site`,
           () => this.intervalAt(site),
           () => this.visit(site),
         ),

@@ -78,8 +78,8 @@ export class Protector implements Context {
     const { signal } = this.abort;
     this.running = Promise.all([
       this.contacts.run(signal),
-      everyTick(this.environment, signal, () => this.tick()),
-      everyTick(this.environment, signal, () => this.work.rehearse()),
+      everyTick(this, 'reconcile', signal, () => this.tick()),
+      everyTick(this, 'rehearse', signal, () => this.work.rehearse()),
     ]);
   }
 
