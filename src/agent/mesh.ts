@@ -1,5 +1,6 @@
 /** This peer's place in the mesh: transport, membership, and the exchange of addresses. */
 import { join } from 'node:path';
+import { CAPABILITIES } from '../api/capabilities.js';
 import type { Service } from '../base/lifecycle.js';
 import type { PodAnswers } from '../control/controllers/index.js';
 import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
@@ -126,7 +127,7 @@ export function createMesh(
     transport.addAddresses({ ...(id === undefined ? {} : { id: id as PeerId }), addresses });
   }
   const membership = new Membership(base, transport);
-  membership.setAttributes({ ...own, address: address.current, exactIntegers: true });
+  membership.setAttributes({ ...own, address: address.current, [CAPABILITIES.exactIntegers]: true });
   const describe = (change: Partial<PeerAttributes>) => {
     const present = membership.members().find(({ id }) => id === transport.self.id)?.attributes;
     membership.setAttributes({ ...present, ...change });

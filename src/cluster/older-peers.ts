@@ -2,6 +2,7 @@
  * Holds back 64-bit integers during an upgrade. Builds that do not announce `exactIntegers` round them when they read the log, and would
  * serve, merge and store other values than their peers. While such a peer is a member, writes behave as they do in those builds.
  */
+import { hasCapability } from '../api/capabilities.js';
 import { parseJson, stringifyJson } from '../base/json.js';
 import { badRequest } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
@@ -44,7 +45,7 @@ export function olderPeersExecutor(
     // A witness serves no API, and does not read objects.
     hasOlderPeer ??= membership
       .members()
-      .some(({ attributes }) => 'apiPort' in attributes && attributes['exactIntegers'] !== true);
+      .some(({ attributes }) => 'apiPort' in attributes && !hasCapability(attributes, 'exactIntegers'));
     if (!hasOlderPeer) return executor(transaction, request);
     return executor(
       withoutLongIntegers(transaction, (group) => registry.isBuiltInGroup(group)),

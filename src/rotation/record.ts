@@ -4,6 +4,7 @@
  * The state is one JSON text, so that a merge takes it whole, also in releases that do not know this object.
  */
 import { BOOTSTRAP_NAMESPACE, BOOTSTRAP_TOKEN_TYPE } from '../api/bootstrap-token.js';
+import { CAPABILITIES } from '../api/capabilities.js';
 import { ApiError, conflict } from '../api/errors.js';
 import type { RotationPeer, RotationPhase, RotationStage } from '../api/key-rotation.js';
 import type { KubeObject } from '../api/object.js';
@@ -35,7 +36,7 @@ export interface Rotation {
 }
 
 /** The membership attribute by which a peer reports. A release without rotation has none. */
-export const KEYS_ATTRIBUTE = 'keys';
+export const KEYS_ATTRIBUTE = CAPABILITIES.keyRotation;
 
 export interface KeyReport {
   /** The hash of the newest CA that the peer has. */

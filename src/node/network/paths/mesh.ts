@@ -1,5 +1,6 @@
 /** What the pod network needs of the agents' mesh, and what an agent announces there about its node. */
 import type { Duplex } from 'node:stream';
+import { lacksCapability } from '../../../api/capabilities.js';
 import type { Cancel } from '../../../base/clock.js';
 import { isPort, parseAddress, type IpAddress } from '../../../base/ip-address.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -42,8 +43,11 @@ export interface Announcement {
   readonly mtu: number;
 }
 
-/** What is known of another node's agent. `released`: a release that announces nothing, or no agent at all. Undefined: nothing yet. */
-export type Counterpart = Announcement | 'released' | 'removed' | undefined;
+/**
+ * What is known of another node's agent. It is `legacy` for a release that announces no tunnel and for an upstream
+ * kubelet, and undefined while nothing has been heard.
+ */
+export type Counterpart = Announcement | 'legacy' | 'removed' | undefined;
 
 export const MAX_ADDRESSES = 6;
 export const isMtu = (value: unknown): value is number => isPort(value) && value >= 296;
@@ -67,8 +71,7 @@ export function parseAnnouncement(value: unknown): Announcement | undefined {
 
 /** The attribute `podNetwork` is set before the agent connects, `tunnel` only once its node runs. */
 export function counterpartOf({ attributes }: MeshMember): Counterpart {
-  const isReleased = attributes['version'] !== undefined && attributes['podNetwork'] === undefined;
-  return isReleased ? 'released' : parseAnnouncement(attributes['tunnel']);
+  return lacksCapability(attributes, 'encryptedPaths') ? 'legacy' : parseAnnouncement(attributes['tunnel']);
 }
 
 /** The member that stands for each node name: a live one before a dead one. */

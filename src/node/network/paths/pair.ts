@@ -33,10 +33,11 @@ const NEW_RELAYS = 2;
 const KEPT_RELAYS = 2;
 
 interface Health {
-  /** Probes sent since the last answer. */
+  /** Probes sent since the last answer; 0 if the last probe was answered. */
   missed: number;
+  /** Ticks in a row without an overdue probe; 0 for a path that is new or failing. */
   stableTicks: number;
-  /** Smoothed; undefined until the first answer. */
+  /** The smoothed round-trip time; undefined until the first answer. */
   rttMs: number | undefined;
 }
 
@@ -51,13 +52,21 @@ export interface TickContext {
 }
 
 export class Pair {
+  /** The path in use. It is undefined until the policy names a first one or a probe is answered. */
   private path: Path | undefined;
+  /** The paths that both nodes allow. It allows none until the first {@link setPolicy}. */
   private agreedPolicy: PathPolicy = { allowed: [], tolerated: [], probed: false, strict: false };
+  /** Has an entry for each path that is being probed. */
   private readonly health = new Map<Path, Health>();
+  /** Ticks since probing began; 0 before the first. */
   private ticks = 0;
-  private nextRelay = 0;
-  /** Counts the leader's switches, so that a late probe cannot undo a later one. */
-  turn = 0;
+  /** Ticks spent on going through the untried relays; 0 begins with the best ones. */
+  private relayTicks = 0;
+  /**
+   * How often the leader has switched paths. The other node ignores a probe with a lower count, so a late one cannot
+   * undo a switch. 0 means that no switch is known since the leader's agent started.
+   */
+  switchCount = 0;
 
   constructor(
     readonly leads: boolean,
@@ -95,7 +104,7 @@ export class Pair {
   /** The other agent has started again: its silence until now says nothing about the paths. */
   otherRestarted(): void {
     for (const health of this.health.values()) health.missed = 0;
-    if (!this.leads) this.turn = 0;
+    if (!this.leads) this.switchCount = 0;
   }
 
   /** Returns the paths to send a probe on. */
@@ -109,10 +118,10 @@ export class Pair {
       const paths = kind === 'relay' ? this.relaysToTry(relays()) : [kind];
       for (const path of paths) wanted.add(path);
       // Relays take turns, so only those that have answered can make the next kind unnecessary.
-      const telling = paths.filter((path) => !isRelay(path) || this.rttMs(path) !== undefined);
+      const conclusive = paths.filter((path) => !isRelay(path) || this.rttMs(path) !== undefined);
       // After a start the other agent needs a moment to learn this one's key, and a healthy link should start no tunnel.
-      const patience = kind === 'direct' && this.rttMs(kind) === undefined ? 2 : 1;
-      leastMissed = Math.min(leastMissed, ...telling.map((path) => this.missed(path) / patience));
+      const probesPerMiss = kind === 'direct' && this.rttMs(kind) === undefined ? 2 : 1;
+      leastMissed = Math.min(leastMissed, ...conclusive.map((path) => this.missed(path) / probesPerMiss));
     }
     for (const path of this.health.keys()) if (!wanted.has(path)) this.health.delete(path);
     return [...wanted].filter((path) => {
@@ -138,13 +147,13 @@ export class Pair {
     const mustLeave = inUse === undefined || !this.allows(inUse) || this.missed(inUse) >= FAILED_AFTER;
     if (!mustLeave && !(rank(path) < rank(inUse) && health.stableTicks >= STABLE_AFTER)) return;
     this.path = path;
-    this.turn++;
+    this.switchCount++;
   }
 
   /** The leader's probe names its path. */
-  follow(path: Path, turn: number): void {
-    if (this.leads || turn < this.turn || !this.allows(path)) return;
-    this.turn = turn;
+  follow(path: Path, switchCount: number): void {
+    if (this.leads || switchCount < this.switchCount || !this.allows(path)) return;
+    this.switchCount = switchCount;
     this.path = path;
     this.healthOf(path);
   }
@@ -170,7 +179,7 @@ export class Pair {
     const others = paths.filter((path) => !working.includes(path));
     if (others.length <= NEW_RELAYS) return [...kept, ...others];
     // Each has two ticks to answer.
-    const from = Math.floor(this.nextRelay++ / 2) * NEW_RELAYS;
+    const from = Math.floor(this.relayTicks++ / 2) * NEW_RELAYS;
     return [...kept, ...Array.from({ length: NEW_RELAYS }, (_, i) => others[(from + i) % others.length] as Path)];
   }
 

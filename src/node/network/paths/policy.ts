@@ -34,8 +34,8 @@ const blocked = (reason: string, strict = false): PathPolicy => ({
 });
 
 /** What keeps a side from encrypting. */
-function obstacleOf(name: string, side: Announcement | 'released'): string | undefined {
-  if (side === 'released') return `${name} runs an earlier release or an upstream kubelet, which cannot encrypt`;
+function obstacleOf(name: string, side: Announcement | 'legacy'): string | undefined {
+  if (side === 'legacy') return `${name} runs an earlier release or an upstream kubelet, which cannot encrypt`;
   if (!side.probeKey) return `the kernel of ${name} cannot route probes (it needs Linux 4.17 with policy routing)`;
   return side.publicKey
     ? undefined
@@ -45,33 +45,31 @@ function obstacleOf(name: string, side: Announcement | 'released'): string | und
 export function policyOf(
   own: { readonly name: string; readonly says: Announcement },
   other: { readonly name: string; readonly says: Counterpart },
-  link: LanKind,
+  lan: LanKind,
 ): PathPolicy {
   const { says } = other;
   if (says === 'removed') return blocked(`${other.name} was removed from the cluster`);
-  const clear: PathKind[] = link === 'none' ? ['vxlan'] : ['direct', 'vxlan'];
+  const clear: PathKind[] = lan === 'none' ? ['vxlan'] : ['direct', 'vxlan'];
   if (says === undefined) {
     const strict = own.says.mode === 'wireguard';
     return { allowed: [], tolerated: strict ? [] : clear, probed: false, strict };
   }
-  const mode = says === 'released' ? own.says.mode : saferOf(own.says.mode, says.mode);
+  const mode = says === 'legacy' ? own.says.mode : saferOf(own.says.mode, says.mode);
   const obstacle = obstacleOf(own.name, own.says) ?? obstacleOf(other.name, says);
   if (mode === 'wireguard') {
     return obstacle === undefined
       ? { allowed: ENCRYPTED, tolerated: [], initial: 'wireguard', probed: true, strict: true }
       : blocked(`podNetwork is wireguard, but ${obstacle}`, true);
   }
-  const probed = says !== 'released' && says.probeKey !== undefined && own.says.probeKey !== undefined;
+  const probed = says !== 'legacy' && says.probeKey !== undefined && own.says.probeKey !== undefined;
   const tolerated = probed ? [...clear, ...(obstacle === undefined ? ENCRYPTED : [])] : [];
   const policy = { tolerated, probed, strict: false };
-  // A released agent goes by addresses alone, whatever is set here.
-  if (mode === 'auto' || says === 'released') {
-    if (obstacle === undefined)
-      return { ...policy, allowed: link === 'private' ? ['direct', ...ENCRYPTED] : ENCRYPTED };
-    const initial = link === 'none' ? 'vxlan' : 'direct';
+  // A legacy agent goes by addresses alone, whatever is set here.
+  if (mode === 'auto' || says === 'legacy') {
+    if (obstacle === undefined) return { ...policy, allowed: lan === 'private' ? ['direct', ...ENCRYPTED] : ENCRYPTED };
+    const initial = lan === 'none' ? 'vxlan' : 'direct';
     return { ...policy, allowed: probed ? clear : [initial], initial, reason: obstacle };
   }
-  if (mode === 'direct' && link === 'none')
-    return blocked(`podNetwork is direct, but ${other.name} is on another link`);
+  if (mode === 'direct' && lan === 'none') return blocked(`podNetwork is direct, but ${other.name} is on another link`);
   return { ...policy, allowed: [mode], initial: mode, reason: `podNetwork is ${mode}` };
 }

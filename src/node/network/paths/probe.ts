@@ -18,6 +18,7 @@ export interface Probe {
   /** The size of the IP packet of a padded ping, which the pong returns. */
   readonly size?: number | undefined;
   /** The leader's choice, with the start of its probe key: a relay may deliver one from before a restart. */
+  // On the wire, `turn` is the pair's `switchCount`.
   readonly use?: { readonly path: Path; readonly turn: number; readonly run: string } | undefined;
   /** Asks the receiver to forward it to that node; if `strict`, only over encrypted paths. */
   readonly to?: { readonly node: string; readonly strict: boolean } | undefined;

@@ -143,7 +143,7 @@ export class Prober {
   }
 
   private ping(remote: Remote, path: Path, size?: number): void {
-    const { leads, current, turn } = remote.pair;
+    const { leads, current, switchCount: turn } = remote.pair;
     const use = leads && current !== undefined ? { path: current, turn, run: runOf(this.self.probeKey) } : undefined;
     this.post(remote, path, { type: 'ping', sentMs: this.deps.clock.monotonicMs(), size, use });
   }

@@ -51,7 +51,10 @@ export class Remotes {
   private byId = new Map<string | undefined, Remote>();
   private byAddress = new Map<string, Remote>();
   private readonly keyedFor = new WeakMap<Remote, string | undefined>();
-  /** The highest turn of any dropped pair. When a Node is deleted and registered again, its agent still ignores earlier turns. */
+  /**
+   * The highest switch count of any dropped pair; 0 if none was dropped. A new pair starts there, because the agent of a
+   * Node that is deleted and registered again still ignores lower counts.
+   */
   private lastSwitchCount = 0;
 
   constructor(private readonly deps: RemotesDeps) {}
@@ -97,7 +100,7 @@ export class Remotes {
     this.deps.saved.delete(peer.name);
     const path = isReplaced ? undefined : (saved?.path ?? pathInKernel(peer));
     const remote = newRemote(peer, new Pair(name < peer.name, path));
-    if (remote.pair.leads) remote.pair.turn = this.lastSwitchCount;
+    if (remote.pair.leads) remote.pair.switchCount = this.lastSwitchCount;
     if (saved) Object.assign(remote, { id: saved.id, says: saved.says, endpoint: saved.endpoint });
     if (saved?.mtu && path && !isRelay(path)) remote.mtus.set(path, new MtuSearch(saved.mtu, saved.mtu));
     this.byName.set(peer.name, remote);
@@ -107,7 +110,7 @@ export class Remotes {
   private refresh(remote: Remote, peer: Peer, member: MeshMember | undefined, situation: Situation): void {
     const hostsOf = () => [remote.peer.address, ...remote.observedHosts].join();
     const hosts = hostsOf();
-    const heard = member ? counterpartOf(member) : peer.isForeign === true ? 'released' : undefined;
+    const heard = member ? counterpartOf(member) : peer.isForeign === true ? 'legacy' : undefined;
     remote.peer = peer;
     remote.id = member?.id ?? remote.id;
     remote.isWorker = member?.worker === true;
@@ -133,7 +136,7 @@ export class Remotes {
     this.byName.delete(name);
     this.deps.saved.delete(name);
     if (!remote) return;
-    if (remote.pair.leads) this.lastSwitchCount = Math.max(this.lastSwitchCount, remote.pair.turn);
+    if (remote.pair.leads) this.lastSwitchCount = Math.max(this.lastSwitchCount, remote.pair.switchCount);
     this.deps.onGone(remote);
   }
 }

@@ -18,6 +18,9 @@ export interface SavedPath {
   readonly endpoint: Endpoint | undefined;
 }
 
+/** The file's word for a `legacy` agent. */
+const LEGACY = 'released';
+
 function parseSaved(value: unknown): SavedPath[] {
   if (!isRecord(value) || typeof value['node'] !== 'string') return [];
   const { node, id, says, path, mtu, endpoint } = value;
@@ -25,7 +28,7 @@ function parseSaved(value: unknown): SavedPath[] {
     {
       node,
       id: typeof id === 'string' ? id : undefined,
-      says: says === 'released' || says === 'removed' ? says : parseAnnouncement(says),
+      says: says === LEGACY ? 'legacy' : says === 'removed' ? says : parseAnnouncement(says),
       path: parsePath(path),
       mtu: isMtu(mtu) ? mtu : undefined,
       endpoint: parseEndpoint(endpoint),
@@ -55,7 +58,7 @@ export class SavedPaths {
 
   /** A full disk must not stop routing, so a failure is only logged. */
   async save(paths: readonly SavedPath[]): Promise<void> {
-    const text = JSON.stringify(paths);
+    const text = JSON.stringify(paths.map((one) => (one.says === 'legacy' ? { ...one, says: LEGACY } : one)));
     if (text === this.written) return;
     this.written = text;
     try {

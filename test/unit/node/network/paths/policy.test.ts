@@ -23,7 +23,7 @@ const announcements = fc
     { requiredKeys: ['mode'] },
   )
   .map((some): Announcement => ({ port: 7444, addresses: [], mtu: 1420, ...some }));
-const counterparts = fc.oneof(announcements, fc.constantFrom<Counterpart>('released', 'removed', undefined));
+const counterparts = fc.oneof(announcements, fc.constantFrom<Counterpart>('legacy', 'removed', undefined));
 const links = fc.constantFrom<LanKind>('private', 'public', 'none');
 
 describe('the paths that two nodes may use', () => {
@@ -35,8 +35,8 @@ describe('the paths that two nodes may use', () => {
 
   it('are those of the earlier release with a node that runs it, whatever the mode', () => {
     for (const mode of ['auto', 'direct', 'vxlan'] as const) {
-      assert.equal(policy({ ...able, mode }, 'released', 'public').initial, 'direct');
-      assert.equal(policy({ ...able, mode }, 'released', 'none').initial, 'vxlan');
+      assert.equal(policy({ ...able, mode }, 'legacy', 'public').initial, 'direct');
+      assert.equal(policy({ ...able, mode }, 'legacy', 'none').initial, 'vxlan');
     }
   });
 
@@ -77,7 +77,7 @@ describe('what an agent announces', () => {
   const member = { id: 'b', name: 'b', witness: false, liveness: 'alive', observedHosts: [] } as const;
 
   it('tells an earlier release from an agent whose node is still starting', () => {
-    assert.equal(counterpartOf({ ...member, attributes: { version: 'v1' } }), 'released');
+    assert.equal(counterpartOf({ ...member, attributes: { version: 'v1' } }), 'legacy');
     assert.equal(counterpartOf({ ...member, attributes: { version: 'v2', podNetwork: 'auto' } }), undefined);
     assert.equal(counterpartOf({ ...member, attributes: {} }), undefined);
   });

@@ -27,7 +27,7 @@ describe('the other nodes of the pod network', () => {
       }
       assert.equal(pair.current, path);
       follower.setPolicy(pair.policy);
-      follower.follow(path, pair.turn);
+      follower.follow(path, pair.switchCount);
     };
 
     remotes.update([peer], situation);
