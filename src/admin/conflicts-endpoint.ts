@@ -3,6 +3,7 @@
  * of those objects; `namespace=`, `since=` and `fieldSelector=metadata.name=` narrow it down. Whoever may get (or list) the objects may ask for theirs; all of
  * it, which may show Secrets, takes the right to the path itself.
  */
+import { CONFLICTS_PATH } from '../api/conflicts.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { rfc3339 } from '../base/clock.js';
@@ -12,8 +13,6 @@ import type { ConflictValue } from '../store/crdt/conflicts.js';
 import { parseKey } from '../store/object-store.js';
 import type { MergeConflict } from '../store/replication/conflict-log.js';
 import type { NamespaceStart } from './namespace-start.js';
-
-export const CONFLICTS_PATH = '/skein/v1/conflicts';
 
 /** The objects whose conflicts a path asks for; undefined when it asks for all, or for something else. */
 export function conflictsTarget({ pathname, searchParams }: URL): Target | undefined {

@@ -1,5 +1,6 @@
 /** The table of skein's own routes on the API port. Each declares its authorization, body limit and deadline. */
 import type { Readable } from 'node:stream';
+import { CONFLICTS_PATH } from '../api/conflicts.js';
 import { rfc3339 } from '../base/clock.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
 import type { NetworkReport } from '../api/network-report.js';
@@ -12,7 +13,7 @@ import { CA_PATH, JOIN_PATH, MAX_JOIN_BODY_BYTES, WITNESS_PATH } from '../securi
 import type { JoinAnswer } from '../security/ca/join-server.js';
 import { sendBackup, type BackupDeps } from './backup-endpoint.js';
 import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
-import { answerConflicts, CONFLICTS_PATH, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
+import { answerConflicts, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
 import { DASHBOARD_PATH, type Dashboard } from './dashboard.js';
 import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from './history-endpoint.js';
 import { linkRoutes, type LinkRoutesDeps } from './link-routes.js';

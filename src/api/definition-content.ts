@@ -1,13 +1,12 @@
 /** Tells whether a CustomResourceDefinition that skein installed is still as skein wrote it. */
 import { createHash } from 'node:crypto';
+import { isRecord } from '../base/is-record.js';
 
 /** Of the versions and schemas as skein wrote them. It no longer matches once somebody has applied other ones. */
 export const CONTENT_HASH = 'skein.dev/definition-content';
 
 const withSortedKeys = (_: string, value: unknown) =>
-  value !== null && typeof value === 'object' && !Array.isArray(value)
-    ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)))
-    : value;
+  isRecord(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;
 
 export function contentHash(versions: readonly { readonly name: string; readonly schema?: unknown }[]): string {
   const content = JSON.stringify(

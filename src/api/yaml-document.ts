@@ -4,6 +4,7 @@
  * and its alias resolution are quadratic, so both are done here in one pass over the tree.
  */
 import { Composer, isAlias, isMap, isScalar, isSeq, LineCounter, Parser, type Scalar, type YAMLMap } from 'yaml';
+import { isRecord } from '../base/is-record.js';
 import { badRequest } from './errors.js';
 import { exceededYamlLimit } from './yaml-limits.js';
 
@@ -45,9 +46,6 @@ function put(object: JsonObject, key: string, value: unknown): void {
   if (key !== '__proto__') object[key] = value;
   else Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
 }
-
-const isObject = (value: unknown): value is JsonObject =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 class Converter {
   readonly duplicates: string[] = [];
@@ -120,7 +118,7 @@ class Converter {
   /** `<<`: keys of the mapping itself, and of earlier sources, take precedence. */
   private merge(object: JsonObject, sources: unknown): void {
     for (const source of Array.isArray(sources) ? (sources as unknown[]) : [sources]) {
-      if (!isObject(source)) throw syntaxError('map merge requires map or sequence of maps as the value');
+      if (!isRecord(source)) throw syntaxError('map merge requires map or sequence of maps as the value');
       for (const [key, value] of Object.entries(source)) if (!Object.hasOwn(object, key)) put(object, key, value);
     }
   }
@@ -149,7 +147,7 @@ class Converter {
       throw syntaxError('document contains excessive aliasing');
     }
     if (Array.isArray(value)) return value.map((item) => this.copy(item, depth + 1));
-    if (!isObject(value)) return value;
+    if (!isRecord(value)) return value;
     const object: JsonObject = {};
     for (const [key, item] of Object.entries(value)) {
       this.aliasBytes += key.length;

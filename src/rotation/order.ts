@@ -1,6 +1,7 @@
 /** Reads the body of `POST /skein/v1/rotation`. */
 import { badRequest } from '../api/errors.js';
 import { MAX_GRACE_SECONDS, type RotationOrder } from '../api/key-rotation.js';
+import { isRecord } from '../base/is-record.js';
 
 /** Throws an `ApiError`. */
 export function parseOrder(body: Buffer): RotationOrder {
@@ -10,8 +11,7 @@ export function parseOrder(body: Buffer): RotationOrder {
   } catch (error) {
     throw badRequest('the body must be a JSON object', error);
   }
-  if (typeof fields !== 'object' || fields === null || Array.isArray(fields))
-    throw badRequest('the body must be a JSON object');
+  if (!isRecord(fields)) throw badRequest('the body must be a JSON object');
   const { peers, without, graceSeconds } = fields as Readonly<Record<string, unknown>>;
   const isGrace = typeof graceSeconds === 'number' && graceSeconds >= 0 && graceSeconds <= MAX_GRACE_SECONDS;
   if (graceSeconds !== undefined && !isGrace)

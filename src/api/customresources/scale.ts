@@ -1,6 +1,7 @@
 /** The scale subresource of custom resources: an `autoscaling/v1 Scale` made of the fields that the definition names. */
 import { internalError } from '../errors.js';
 import type { KubeObject } from '../object.js';
+import { scaleWith } from '../strategy/scale.js';
 import type { CustomResourceSubresourceScale } from '../types/apiextensions-v1.js';
 import type { Scale } from '../types/autoscaling-v1.js';
 import { isRecord } from '../../base/is-record.js';
@@ -21,30 +22,18 @@ export function scaleOf(
   paths: CustomResourceSubresourceScale,
   absent?: number,
 ): Scale & KubeObject {
-  const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
   const replicas = at(object, paths.specReplicasPath) ?? absent;
   const current = at(object, paths.statusReplicasPath);
   const selector = at(object, paths.labelSelectorPath);
   if (typeof replicas !== 'number') {
     throw internalError(new Error(`the spec replicas field "${paths.specReplicasPath}" does not exist`));
   }
-  return {
-    apiVersion: 'autoscaling/v1',
-    kind: 'Scale',
-    metadata: {
-      ...(name === undefined ? {} : { name }),
-      ...(namespace === undefined ? {} : { namespace }),
-      ...(uid === undefined ? {} : { uid }),
-      ...(resourceVersion === undefined ? {} : { resourceVersion }),
-      ...(creationTimestamp === undefined ? {} : { creationTimestamp }),
-    },
-    // Go leaves a zero out here: `replicas` of Scale is no pointer.
-    spec: replicas === 0 ? {} : { replicas },
-    status: {
-      replicas: typeof current === 'number' ? current : 0,
-      ...(typeof selector === 'string' && selector !== '' ? { selector } : {}),
-    },
-  };
+  return scaleWith(
+    object,
+    replicas,
+    typeof current === 'number' ? current : 0,
+    typeof selector === 'string' ? selector : '',
+  );
 }
 
 /** The object with the replicas of a Scale. */

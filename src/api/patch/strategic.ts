@@ -33,12 +33,12 @@ const isDirective = (key: string) =>
   key === DIRECTIVE || key === RETAIN_KEYS || key.startsWith(ELEMENT_ORDER) || key.startsWith(DELETE_PRIMITIVES);
 
 /** The schema of one field of a struct or map; undefined where the schema says nothing. */
-interface Target {
+export interface Target {
   readonly node: SchemaNode | undefined;
   readonly field: FieldNode | undefined;
 }
 
-function targetOf(node: SchemaNode | undefined, key: string): Target {
+export function targetOf(node: SchemaNode | undefined, key: string): Target {
   if (node?.kind === 'object') {
     const field = node.fields.get(key);
     return { node: field?.node, field };

@@ -3,6 +3,7 @@
  * reported), `null` means absent, and what Go leaves out when it encodes is left out here, so that equal objects have
  * equal JSON. The input is never changed; the result shares nothing mutable with it except inside untyped fields.
  */
+import { isRecord } from '../../base/is-record.js';
 import { EXACT_FIELDS, isNumeric } from '../int64.js';
 import { roundedInt64 } from '../../base/json.js';
 import { badRequest } from '../errors.js';
@@ -276,7 +277,7 @@ function isOmitted(value: unknown, { go, node }: FieldNode): boolean {
 }
 
 function decodeStruct(value: unknown, node: ObjectNode, path: Path | undefined, walk: Walk): Record<string, unknown> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw mismatch(value, node, path);
+  if (!isRecord(value)) throw mismatch(value, node, path);
   const out: Record<string, unknown> = {};
   const { fields } = node;
   const depth = (path?.depth ?? 0) + 1;

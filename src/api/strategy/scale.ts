@@ -11,16 +11,9 @@ interface Scalable {
 
 type Scaled = Pick<ResourceInfo, 'kind'> & Partial<Pick<ResourceInfo, 'rules'>>;
 
-/** The Scale that stands for a Deployment, ReplicaSet, StatefulSet or ReplicationController. */
-export function toScale(info: Scaled, object: KubeObject, absent?: number): Scale & KubeObject {
-  if (info.rules !== undefined) return info.rules.toScale(object, absent);
+/** Returns the Scale of an object with these numbers of replicas. `selector` may be empty. */
+export function scaleWith(object: KubeObject, wanted: number, current: number, selector: string): Scale & KubeObject {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
-  const { spec, status } = object as Scalable;
-  const selector =
-    info.kind === 'ReplicationController'
-      ? { matchLabels: (spec?.selector ?? {}) as Record<string, string> }
-      : (spec?.selector as LabelSelector | undefined);
-  const text = formatLabelSelector(selector);
   return {
     apiVersion: 'autoscaling/v1',
     kind: 'Scale',
@@ -32,9 +25,21 @@ export function toScale(info: Scaled, object: KubeObject, absent?: number): Scal
       ...(creationTimestamp === undefined ? {} : { creationTimestamp }),
     },
     // Go leaves a zero out here: `replicas` of Scale is no pointer.
-    spec: spec?.replicas ? { replicas: spec.replicas } : {},
-    status: { replicas: status?.replicas ?? 0, ...(text === '' ? {} : { selector: text }) },
+    spec: wanted ? { replicas: wanted } : {},
+    status: { replicas: current, ...(selector === '' ? {} : { selector }) },
   };
+}
+
+/** The Scale that stands for a Deployment, ReplicaSet, StatefulSet or ReplicationController. */
+export function toScale(info: Scaled, object: KubeObject, absent?: number): Scale & KubeObject {
+  if (info.rules !== undefined) return info.rules.toScale(object, absent);
+  const { spec, status } = object as Scalable;
+  const selector =
+    info.kind === 'ReplicationController'
+      ? { matchLabels: (spec?.selector ?? {}) as Record<string, string> }
+      : (spec?.selector as LabelSelector | undefined);
+  const text = formatLabelSelector(selector);
+  return scaleWith(object, spec?.replicas ?? 0, status?.replicas ?? 0, text);
 }
 
 /**

@@ -7,33 +7,14 @@ import type {
   TopologySelectorTerm,
 } from '../types/core-v1.js';
 import type { FieldErrors } from './field-errors.js';
+import { validateSetOperator } from './selectors.js';
 import type { Sent } from './sent.js';
 
 function validateRequirement(errors: FieldErrors, at: string, requirement: Sent<NodeSelectorRequirement>): void {
   const { key = '', operator = '', values = [] } = requirement;
-  switch (operator) {
-    case 'In':
-    case 'NotIn':
-      if (values.length === 0) {
-        errors.required(`${at}.values`, "must be specified when `operator` is 'In' or 'NotIn'");
-      }
-      break;
-    case 'Exists':
-    case 'DoesNotExist':
-      if (values.length > 0) {
-        errors.forbidden(`${at}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");
-      }
-      break;
-    case 'Gt':
-    case 'Lt':
-      if (values.length !== 1) {
-        errors.required(`${at}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'");
-      }
-      break;
-    case '':
-    default:
-      errors.invalid(`${at}.operator`, operator, 'not a valid selector operator');
-  }
+  if (operator !== 'Gt' && operator !== 'Lt') validateSetOperator(errors, at, operator, values);
+  else if (values.length !== 1)
+    errors.required(`${at}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'");
   errors.check(`${at}.key`, key, qualifiedName);
 }
 

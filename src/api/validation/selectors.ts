@@ -10,6 +10,21 @@ import type { Sent } from './sent.js';
 const CONTAINER_RESOURCES = new Set(['cpu', 'memory', 'ephemeral-storage']);
 const STANDARD_RESOURCES = new Set(['storage', 'pods', 'services', 'secrets', 'configmaps', 'persistentvolumeclaims']);
 
+/** The operators that label selectors and node selectors share. */
+export function validateSetOperator(
+  errors: FieldErrors,
+  at: string,
+  operator: string,
+  values: readonly unknown[],
+): void {
+  if (operator === 'In' || operator === 'NotIn') {
+    if (values.length === 0) errors.required(`${at}.values`, "must be specified when `operator` is 'In' or 'NotIn'");
+  } else if (operator === 'Exists' || operator === 'DoesNotExist') {
+    if (values.length > 0)
+      errors.forbidden(`${at}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");
+  } else errors.invalid(`${at}.operator`, operator, 'not a valid selector operator');
+}
+
 export function validateLabelSelector(
   errors: FieldErrors,
   field: string,
@@ -18,23 +33,7 @@ export function validateLabelSelector(
   validateLabels(errors, `${field}.matchLabels`, selector?.matchLabels as Record<string, string> | undefined);
   (selector?.matchExpressions ?? []).forEach(({ key, operator, values = [] }, index) => {
     const at = `${field}.matchExpressions[${index}]`;
-    switch (operator) {
-      case 'In':
-      case 'NotIn':
-        if (values.length === 0) {
-          errors.required(`${at}.values`, "must be specified when `operator` is 'In' or 'NotIn'");
-        }
-        break;
-      case 'Exists':
-      case 'DoesNotExist':
-        if (values.length > 0) {
-          errors.forbidden(`${at}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");
-        }
-        break;
-      case undefined:
-      default:
-        errors.invalid(`${at}.operator`, operator ?? '', 'not a valid selector operator');
-    }
+    validateSetOperator(errors, at, operator ?? '', values);
     errors.check(`${at}.key`, key ?? '', qualifiedName);
     values.forEach((value, at2) => errors.check(`${at}.values[${at2}]`, value, labelValue));
   });

@@ -1,4 +1,5 @@
 /** The annotation in which `kubectl apply` keeps the manifest that was applied last. Same bytes as kubectl's. */
+import { isRecord } from '../../base/is-record.js';
 import { parseJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import { goJson } from '../printers/documents.js';
@@ -19,9 +20,7 @@ export function lastAppliedOf(live: KubeObject): Readonly<Record<string, unknown
   if (text === undefined) return undefined;
   try {
     const value: unknown = parseJson(text);
-    return typeof value === 'object' && value !== null && !Array.isArray(value)
-      ? (value as Readonly<Record<string, unknown>>)
-      : undefined;
+    return isRecord(value) ? value : undefined;
   } catch {
     return undefined;
   }

@@ -6,6 +6,7 @@
  * which lists are whole values. Rules as documented under "Declarative Management of Kubernetes Objects".
  */
 import { isDeepStrictEqual } from 'node:util';
+import { targetOf, type Target } from '../../api/patch/strategic.js';
 import type { FieldNode, SchemaNode } from '../../api/schema/schema.js';
 import { isRecord } from '../../base/is-record.js';
 
@@ -45,19 +46,6 @@ interface Sides {
   readonly last: unknown;
   readonly wanted: unknown;
   readonly live: unknown;
-}
-
-interface Target {
-  readonly node: SchemaNode | undefined;
-  readonly field: FieldNode | undefined;
-}
-
-function targetOf(node: SchemaNode | undefined, key: string): Target {
-  if (node?.kind === 'object') {
-    const field = node.fields.get(key);
-    return { node: field?.node, field };
-  }
-  return { node: node?.kind === 'map' ? node.values : undefined, field: undefined };
 }
 
 function mergeField(patch: Patch, key: string, { last, wanted, live }: Sides, { node, field }: Target): void {

@@ -1,5 +1,6 @@
 /** `skein conflicts`: what merges after splits overrode, with both values. */
 import { Option, type Command } from 'commander';
+import { CONFLICTS_PATH, type ListedConflict, type ListedValue } from '../../api/conflicts.js';
 import { stringifyJson } from '../../base/json.js';
 import { pathOf } from '../../client/http-client.js';
 import { rfc3339 } from '../../base/clock.js';
@@ -12,29 +13,8 @@ import { jsonText } from '../printers/documents.js';
 import { ServedResources } from '../resources.js';
 import { parseTargets, resolveTargets, type TargetWords } from '../targets.js';
 
-const PATH = '/skein/v1/conflicts';
-
-interface Value {
-  readonly value?: unknown;
-  readonly time?: string;
-  readonly by?: string;
-  readonly part: readonly string[];
-}
-
-/** What `GET /skein/v1/conflicts` answers, the newest first. */
 interface Conflicts {
-  readonly items: readonly {
-    readonly group: string;
-    readonly resource: string;
-    /** Empty for a kind that is gone. */
-    readonly kind: string;
-    readonly namespace: string;
-    readonly name: string;
-    readonly field: string;
-    readonly kept: Value;
-    readonly dropped: readonly Value[];
-    readonly merged: string;
-  }[];
+  readonly items: readonly ListedConflict[];
 }
 
 interface Flags extends ConnectionFlags {
@@ -72,11 +52,11 @@ async function ask(args: readonly string[], flags: Flags, context: CliContext): 
   const { client, namespace } = await connect(flags, context);
   if (!words) {
     const all = flags.namespace === undefined ? query : { ...query, namespace: flags.namespace };
-    return client.connection.json<Conflicts>({ path: PATH, query: all });
+    return client.connection.json<Conflicts>({ path: CONFLICTS_PATH, query: all });
   }
   const paths = pathsOf(words, await ServedResources.discover(client.connection), flags.namespace ?? namespace);
   const answers = await Promise.all(
-    paths.map((path) => client.connection.json<Conflicts>({ path: PATH + path, query })),
+    paths.map((path) => client.connection.json<Conflicts>({ path: CONFLICTS_PATH + path, query })),
   );
   return { items: answers.flatMap(({ items }) => items).toSorted((a, b) => (a.merged < b.merged ? 1 : -1)) };
 }
@@ -88,13 +68,13 @@ const pathsOf = (words: TargetWords, served: ServedResources, namespace: string)
 
 const MAX_VALUE = 40;
 
-function valueText({ value }: Value, wide: boolean): string {
+function valueText({ value }: ListedValue, wide: boolean): string {
   if (value === undefined) return '<none>';
   const json = stringifyJson(value);
   return wide || json.length <= MAX_VALUE ? json : `${json.slice(0, MAX_VALUE - 1)}…`;
 }
 
-const originText = ({ by, time, part }: Value) =>
+const originText = ({ by, time, part }: ListedValue) =>
   `${by ?? '-'} ${time ?? '-'} ${part.length > 0 ? part.join(',') : '-'}`;
 
 function text({ items }: Conflicts, wide: boolean): string {

@@ -1,5 +1,6 @@
 /** How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by the nodes' timestamps. */
 import type { KubeObject } from '../../api/object.js';
+import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { VERSION_ANNOTATION } from '../../compose/translate/names.js';
 import type { ServicePlan } from '../../compose/translate/translate.js';
@@ -30,8 +31,6 @@ const STUCK = /^(ErrImage|ImagePull|InvalidImageName|CreateContainer|RunContaine
 const statusOf = (pod: Pod) => pod.status?.containerStatuses?.[0];
 export const restartsOf = (pod: Pod): number => statusOf(pod)?.restartCount ?? 0;
 const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
-const isReady = (pod: Pod) =>
-  pod.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
 const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;
 
 function exitText(pod: Pod | undefined): string {

@@ -1,6 +1,8 @@
 /** Which work is skipped, given the quarantine records and the time. Pure; every peer comes to the same result. */
 import { createHash } from 'node:crypto';
+import { backoffMs } from '../../base/backoff.js';
 import { isTakenBack, rfc3339 } from '../../base/clock.js';
+import { isRecord } from '../../base/is-record.js';
 import { compareText } from '../../base/text-order.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -49,7 +51,7 @@ export function fingerprintOf({ resource, object }: Subject): string {
 /** Peers may hold the same object with its keys in different orders. */
 function withSortedKeys(_key: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  if (!isRecord(value)) return value;
   return Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => compareText(a, b)));
 }
 
@@ -167,7 +169,7 @@ function suspensionsOf(records: readonly QuarantineRecord[]): Suspension[] {
     if (beyond < 0) return [];
     // Deleting the causes ends the first suspension. It ends no later one, or a loop of create and delete could restart agents at will.
     if (beyond === 0 && !group.some(({ state }) => state === 'quarantined') && record.state === 'deleted') return [];
-    const untilMs = record.sinceMs + Math.min(FIRST_SUSPENSION_MS * 2 ** beyond, HISTORY_MS);
+    const untilMs = record.sinceMs + backoffMs(beyond + 1, { baseMs: FIRST_SUSPENSION_MS, maxMs: HISTORY_MS });
     const components = new Set(group.map(({ component }) => component));
     return [{ components, namespace: record.object?.namespace, incidents, untilMs, record }];
   });

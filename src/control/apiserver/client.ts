@@ -4,7 +4,7 @@
  */
 import { noMetrics, type Counter, type Metrics } from '../../base/metrics.js';
 import { uuid, type Random } from '../../base/random.js';
-import { ApiError, badRequest, expired, isConflict, isNotFound, notFoundPath, type Status } from '../../api/errors.js';
+import { ApiError, badRequest, isConflict, isNotFound, notFoundPath, type Status } from '../../api/errors.js';
 import type { Features } from '../../api/features/gates.js';
 import type { KubeObject } from '../../api/object.js';
 import { SERVICEACCOUNTS, type ResourceRef } from '../../api/resource.js';
@@ -19,6 +19,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from '../../client/client.js';
+import { WatchQueue } from '../../client/watch-queue.js';
 import type { UserInfo } from '../../security/authn/user.js';
 import type { ServiceAccounts } from '../../security/serviceaccounts/service-accounts.js';
 import type { ObjectStore } from '../../store/object-store.js';
@@ -85,24 +86,15 @@ export class InProcessClient implements Client {
   async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
     const { signal, resourceVersion } = options;
     if (signal.aborted) return;
-    const queue = new EventQueue<T>(this.options.watchBuffer ?? 10_000);
+    const queue = new WatchQueue<T>(this.options.watchBuffer ?? 10_000);
     const from = resourceVersion === undefined || resourceVersion === '0' ? undefined : Number(resourceVersion);
     if (from !== undefined && from > this.deps.store.revision) await this.deps.reads.fresh(resourceVersion);
     const { store, reads } = this.deps;
     const start = { from, convert: reads.converted.bind(reads) };
     const stop = watchObjects(store, resource, parseSelection(resource, options), start, queue);
-    const onAbort = () => queue.end();
-    signal.addEventListener('abort', onAbort, { once: true });
     try {
-      queue.limited = true;
-      for (let events = await queue.take(); events !== undefined; events = await queue.take()) {
-        for (const event of events) {
-          if (signal.aborted) return;
-          yield event;
-        }
-      }
+      yield* queue.read(signal);
     } finally {
-      signal.removeEventListener('abort', onAbort);
       stop();
     }
   }
@@ -223,53 +215,3 @@ export class InProcessClient implements Client {
 }
 
 const managerOf = ({ fieldManager }: WriteOptions) => (fieldManager === undefined ? {} : { fieldManager });
-
-/** What a watch has seen and its reader has not taken yet. */
-class EventQueue<T extends KubeObject> {
-  /** The initial state may be larger than the buffer: it is there anyway. */
-  limited = false;
-  private events: WatchEvent<T>[] = [];
-  private error: ApiError | undefined;
-  private ended = false;
-  private waiting: (() => void) | undefined;
-
-  constructor(private readonly limit: number) {}
-
-  event(type: 'ADDED' | 'MODIFIED' | 'DELETED', object: KubeObject): void {
-    if (this.ended) return;
-    if (this.limited && this.events.length >= this.limit) {
-      this.events = [];
-      this.failed(expired('the reader of this watch is too slow; list again'));
-      return;
-    }
-    this.events.push({ type, object: object as T });
-    this.wake();
-  }
-
-  failed(error: ApiError): void {
-    this.error ??= error;
-    this.end();
-  }
-
-  end(): void {
-    this.ended = true;
-    this.wake();
-  }
-
-  /** All that waits; undefined once the watch has ended. Throws what it ended with. */
-  async take(): Promise<WatchEvent<T>[] | undefined> {
-    while (this.events.length === 0) {
-      if (this.error) throw this.error;
-      if (this.ended) return undefined;
-      await new Promise<void>((resolve) => (this.waiting = resolve));
-    }
-    const { events } = this;
-    this.events = [];
-    return events;
-  }
-
-  private wake(): void {
-    this.waiting?.();
-    this.waiting = undefined;
-  }
-}

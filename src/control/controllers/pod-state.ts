@@ -16,10 +16,6 @@ export function isPodTerminated({ status }: { readonly status?: ReadonlyPod['sta
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
-export function isPodReady(pod: ReadonlyPod): boolean {
-  return readyCondition(pod)?.status === 'True';
-}
-
 /** When the pod became ready, in milliseconds since the epoch; undefined when it is not ready. */
 export function readySinceMs(pod: ReadonlyPod): number | undefined {
   const condition = readyCondition(pod);

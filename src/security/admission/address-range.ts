@@ -1,7 +1,7 @@
 /** A range that addresses are handed out of, by their place in it. */
 import { firstAddress, prefixLength, type IpNetwork } from '../../base/ip-address.js';
+import { formatIp, parseCidr, parseIp, sizeOf, type Cidr } from '../../base/ipv4.js';
 import { formatIp6, parseCidr6, parseIp6 } from '../../base/ipv6.js';
-import { formatIpv4, parseIpv4, parseIpv4Range } from './ipv4.js';
 
 export interface AddressRange {
   readonly cidr: string;
@@ -21,23 +21,28 @@ const bandOf = (size: number) => (size <= 32 ? 0 : Math.min(256, Math.max(16, Ma
 
 /** Throws when `cidr` is not a network of either family. */
 export function addressRange(cidr: string): AddressRange {
-  return cidr.includes(':') ? range6(cidr) : range4(cidr, parseIpv4Range(cidr));
+  if (cidr.includes(':')) return range6(cidr);
+  const network = parseCidr(cidr);
+  if (!network || network.prefix < 8 || network.prefix > 30)
+    throw new Error(`not an IPv4 network with a length of 8 to 30: ${cidr}`);
+  return range4(cidr, network);
 }
 
 /** For a network of any size, also one that has no address to give. */
 export function rangeOfNetwork(network: IpNetwork): AddressRange {
   if (network.includes(':')) return range6(network);
-  return range4(network, { first: parseIpv4(firstAddress(network)) ?? 0, size: 2 ** (32 - prefixLength(network)) });
+  return range4(network, { base: parseIp(firstAddress(network)) ?? 0, prefix: prefixLength(network) });
 }
 
-function range4(cidr: string, { first, size }: { readonly first: number; readonly size: number }): AddressRange {
+function range4(cidr: string, network: Cidr): AddressRange {
+  const size = sizeOf(network);
   return {
     cidr,
     // The last is the broadcast address.
     end: size - 1,
     bandEnd: bandOf(size),
-    at: (offset) => formatIpv4(first + offset),
-    offsetOf: (address) => within((parseIpv4(address) ?? -1) - first, size),
+    at: (offset) => formatIp(network.base + offset),
+    offsetOf: (address) => within((parseIp(address) ?? -1) - network.base, size),
   };
 }
 

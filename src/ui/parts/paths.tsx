@@ -1,6 +1,5 @@
 /** How pod traffic travels between each pair of nodes. */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import {
   NETWORK_PATH,
   pairsOf,
@@ -10,11 +9,9 @@ import {
   type NetworkReport,
   type NodePair,
 } from '../../api/network-report.js';
-import { useApp } from '../app.js';
 import { Dim, State } from './small.js';
 import { Table, type Column } from './table.js';
-
-const EVERY_MS = 5_000;
+import { usePolled } from './use-polled.js';
 
 const namesOf = ({ nodes }: NodePair) => nodes.join(' – ');
 const toneOf = ({ reachable }: NodePair) => (reachable === undefined ? 'busy' : reachable ? 'good' : 'bad');
@@ -45,24 +42,9 @@ const COLUMNS: readonly Column<NodePair>[] = [
 ];
 
 export function Paths(): JSX.Element | null {
-  const { api, clock } = useApp();
-  const [pairs, setPairs] = useState<readonly NodePair[]>([]);
-  useEffect(() => {
-    const abort = new AbortController();
-    const follow = async () => {
-      while (!abort.signal.aborted) {
-        if (document.visibilityState === 'visible') {
-          const { url } = api.link.current.value;
-          // A peer of an older release has no such report, and one that is down is replaced by the next.
-          const report = await api.jsonAt<NetworkReport>(url, NETWORK_PATH, abort.signal).catch(() => undefined);
-          if (!abort.signal.aborted) setPairs(report ? pairsOf(report) : []);
-        }
-        await clock.sleep(EVERY_MS);
-      }
-    };
-    void follow();
-    return () => abort.abort();
-  }, [api, clock]);
+  // A peer of an older release has no such report.
+  const report = usePolled<NetworkReport>(NETWORK_PATH);
+  const pairs = report ? pairsOf(report) : [];
   if (pairs.length === 0) return null;
   return (
     <>

@@ -1,12 +1,10 @@
 /** Protected namespaces: where each runs, and whether its standby could take over. */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import { conditionOf, PROTECTIONS, SERVING, STANDBY_READY, type Protection } from '../../api/federation/protection.js';
-import { useApp } from '../app.js';
 import { State } from './small.js';
 import { Table, type Column } from './table.js';
+import { usePolled } from './use-polled.js';
 
-const EVERY_MS = 5_000;
 const PATH = `/apis/${PROTECTIONS.group}/${PROTECTIONS.version}/${PROTECTIONS.resource}`;
 
 const nameOf = ({ metadata }: Protection) => metadata.name ?? '';
@@ -40,26 +38,8 @@ const COLUMNS: readonly Column<Protection>[] = [
 ];
 
 export function Protections(): JSX.Element | null {
-  const { api, clock } = useApp();
-  const [items, setItems] = useState<readonly Protection[]>([]);
-  useEffect(() => {
-    const abort = new AbortController();
-    const follow = async () => {
-      while (!abort.signal.aborted) {
-        if (document.visibilityState === 'visible') {
-          const { url } = api.link.current.value;
-          // A cluster without links does not serve the kind.
-          const list = await api
-            .jsonAt<{ items: readonly Protection[] }>(url, PATH, abort.signal)
-            .catch(() => undefined);
-          if (!abort.signal.aborted) setItems(list?.items ?? []);
-        }
-        await clock.sleep(EVERY_MS);
-      }
-    };
-    void follow();
-    return () => abort.abort();
-  }, [api, clock]);
+  // A cluster without links does not serve the kind.
+  const items = usePolled<{ readonly items: readonly Protection[] }>(PATH)?.items ?? [];
   if (items.length === 0) return null;
   return (
     <>

@@ -1,6 +1,7 @@
 /** What merges after splits overrode, with both values, and a way to have the other one after all. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { type ListedConflict, type ListedValue } from '../../api/conflicts.js';
 import type { KubeObject } from '../../api/object.js';
 import { useApp } from '../app.js';
 import { fieldPatch } from '../model/field-patch.js';
@@ -10,38 +11,18 @@ import { useDocuments } from '../parts/lazy.js';
 import { Age, Dim } from '../parts/small.js';
 import { NONE, objectHref } from '../places.js';
 
-interface Value {
-  readonly value?: unknown;
-  readonly by?: string;
-  readonly time?: string;
-  /** Names of the peers; empty: written before the partition. */
-  readonly part: readonly string[];
-}
-
-interface Conflict {
-  readonly group: string;
-  readonly resource: string;
-  readonly kind: string;
-  readonly namespace: string;
-  readonly name: string;
-  readonly field: string;
-  readonly kept: Value;
-  readonly dropped: readonly Value[];
-  readonly merged: string;
-}
-
 const EVERY_MS = 5_000;
 
 export function Conflicts(): JSX.Element {
   const { api, clock, namespace } = useApp();
-  const [items, setItems] = useState<readonly Conflict[] | undefined>(undefined);
+  const [items, setItems] = useState<readonly ListedConflict[] | undefined>(undefined);
   const [failure, setFailure] = useState<unknown>(undefined);
   const query = namespace.value === '' ? '' : `?namespace=${encodeURIComponent(namespace.value)}`;
   useEffect(() => {
     let gone = false;
     const look = async () => {
       try {
-        const answer = await api.json<{ items: readonly Conflict[] }>(`/skein/v1/conflicts${query}`);
+        const answer = await api.json<{ items: readonly ListedConflict[] }>(`/skein/v1/conflicts${query}`);
         if (!gone) setItems((now) => (JSON.stringify(now) === JSON.stringify(answer.items) ? now : answer.items));
         setFailure(undefined);
       } catch (error) {
@@ -85,9 +66,10 @@ export function Conflicts(): JSX.Element {
 }
 
 /** Somebody chose one of the values; what controllers write follows from the rest. */
-const isOfPeople = ({ kept, dropped }: Conflict): boolean => [kept, ...dropped].some(({ by }) => by !== undefined);
+const isOfPeople = ({ kept, dropped }: ListedConflict): boolean =>
+  [kept, ...dropped].some(({ by }) => by !== undefined);
 
-const List = ({ items }: { readonly items: readonly Conflict[] }): JSX.Element => (
+const List = ({ items }: { readonly items: readonly ListedConflict[] }): JSX.Element => (
   <ul class="conflicts">
     {items.map((item) => (
       <Shown key={`${item.resource}/${item.namespace}/${item.name}/${item.field}/${item.merged}`} conflict={item} />
@@ -95,7 +77,7 @@ const List = ({ items }: { readonly items: readonly Conflict[] }): JSX.Element =
   </ul>
 );
 
-function Shown({ conflict }: { readonly conflict: Conflict }): JSX.Element {
+function Shown({ conflict }: { readonly conflict: ListedConflict }): JSX.Element {
   const app = useApp();
   const documents = useDocuments();
   const { group, resource, kind, namespace, name, field, kept, dropped, merged } = conflict;
@@ -149,7 +131,7 @@ function OneValue({
   children,
 }: {
   readonly title: string;
-  readonly value: Value;
+  readonly value: ListedValue;
   readonly children?: JSX.Element | undefined;
 }): JSX.Element {
   const text =

@@ -61,7 +61,7 @@ interface Feed {
 /** Two beats missed. */
 const SILENT_MS = 2 * BEAT_MS + 200;
 const MAX_SILENT_MS = 8_000;
-/** For so long a silence doubles the patience. */
+/** Each timeout of a feed within this window doubles the next timeout. */
 const REMEMBER_MS = 60_000;
 const GIVE_UP_MS = 10_000;
 /** Between the attempts of one round, and between rounds. */
@@ -83,7 +83,7 @@ export class PeerConnection implements Service {
   private rounds = 0;
   /** When feeds fell silent lately. */
   private silences: number[] = [];
-  private patienceMs = SILENT_MS;
+  private silenceTimeoutMs = SILENT_MS;
   private lastServer: string | undefined;
   /** The last feed was closed for new certificates, not for a fault of its peer. */
   private wasRenewed = false;
@@ -152,7 +152,7 @@ export class PeerConnection implements Service {
   }
 
   private needsAnother(): boolean {
-    return !this.current || this.deps.clock.monotonicMs() - this.current.heardMs >= this.patienceMs;
+    return !this.current || this.deps.clock.monotonicMs() - this.current.heardMs >= this.silenceTimeoutMs;
   }
 
   private look(): void {
@@ -168,8 +168,8 @@ export class PeerConnection implements Service {
       this.round = [];
       this.rounds = 0;
       this.silences = this.silences.filter((atMs) => nowMs - atMs < REMEMBER_MS);
-      this.patienceMs = Math.min(MAX_SILENT_MS, SILENT_MS * 2 ** this.silences.length);
-      return this.lookIn(Math.max(0, this.patienceMs - (nowMs - this.current.heardMs)));
+      this.silenceTimeoutMs = backoffMs(this.silences.length + 1, { baseMs: SILENT_MS, maxMs: MAX_SILENT_MS });
+      return this.lookIn(Math.max(0, this.silenceTimeoutMs - (nowMs - this.current.heardMs)));
     }
     if (this.current && this.rounds === 0) this.silences.push(nowMs);
     if (this.round.length === 0) {

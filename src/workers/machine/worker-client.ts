@@ -7,7 +7,6 @@ import type { KubeObject } from '../../api/object.js';
 import { ENDPOINTSLICES, groupResourceOf, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../api/resource.js';
 import { parseFieldSelector } from '../../api/selectors/field.js';
 import { parseLabelSelector } from '../../api/selectors/label.js';
-import { deferred } from '../../base/deferred.js';
 import type {
   Client,
   DeleteOptions,
@@ -19,6 +18,7 @@ import type {
   WriteOptions,
 } from '../../client/client.js';
 import { withTypeMeta } from '../../client/http-client.js';
+import { WatchQueue } from '../../client/watch-queue.js';
 import type { Mirror } from './mirror.js';
 import type { SavedTokens } from './saved-tokens.js';
 
@@ -76,26 +76,16 @@ export class WorkerClient implements Client {
     const name = groupResourceOf(resource);
     if (options.resourceVersion !== `mirror-${mirror.list(name).version}`) throw expired('the mirror has no history');
     const selects = selectionOf(resource, options);
-    const events: WatchEvent<T>[] = [];
-    let woken = deferred();
-    const wake = () => woken.resolve();
+    const queue = new WatchQueue<T>(MAX_WAITING_EVENTS);
     const ignore = mirror.listen(name, (object, previous) => {
       const wasSelected = selects(previous);
-      if (events.length > MAX_WAITING_EVENTS) return;
-      if (selects(object)) events.push({ type: wasSelected ? 'MODIFIED' : 'ADDED', object: object as T });
-      else if (wasSelected) events.push({ type: 'DELETED', object: previous as T });
-      if (events.length > 0) wake();
+      if (selects(object)) queue.event(wasSelected ? 'MODIFIED' : 'ADDED', object);
+      else if (wasSelected) queue.event('DELETED', previous);
     });
-    signal.addEventListener('abort', wake);
     try {
-      while (!signal.aborted) {
-        if (events.length > MAX_WAITING_EVENTS) throw expired('the reader of this watch is too slow; list again');
-        if (events.length === 0) await (woken = deferred()).promise;
-        else yield* events.splice(0);
-      }
+      yield* queue.read(signal);
     } finally {
       ignore();
-      signal.removeEventListener('abort', wake);
     }
   }
 

@@ -14,6 +14,7 @@ import type {
   SubjectAccessReviewSpec,
 } from '../../../api/types/authorization-v1.js';
 import type { ObjectMeta } from '../../../api/types/meta-v1.js';
+import { isRecord } from '../../../base/is-record.js';
 import type { Authenticator } from '../../../security/authn/authenticator.js';
 import type { UserInfo } from '../../../security/authn/user.js';
 import type { AuthorizationAttributes, Authorizer, SelectorRequirement } from '../../../security/authz/authorizer.js';
@@ -149,7 +150,7 @@ interface Review {
 
 function readReview({ request, info, query, path, body }: ResourceRequest): Review {
   const { value, duplicates } = parseBody(body, request.headers['content-type'], BODY_LIMITS);
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw badRequest('an object is required');
+  if (!isRecord(value)) throw badRequest('an object is required');
   const sent = value as { kind?: unknown; apiVersion?: unknown };
   const expected = apiVersionOf(info);
   if ((sent.kind ?? info.kind) !== info.kind || (sent.apiVersion ?? expected) !== expected) {

@@ -5,6 +5,7 @@ import { decodeObject } from '../../../api/schema/decode.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { KindInfo, KindRegistry } from '../../../api/schema/registry.js';
 import type { TokenRequest } from '../../../api/types/authentication-v1.js';
+import { isRecord } from '../../../base/is-record.js';
 import { restrictNodeToken } from '../../../security/admission/node-restriction.js';
 import { restrictNodeAudiences } from '../../../security/admission/node-token-audiences.js';
 import type { Authorizer } from '../../../security/authz/authorizer.js';
@@ -50,7 +51,7 @@ export async function handleTokenRequest(
   const info = registry.kindInfo('authentication.k8s.io', 'v1', 'TokenRequest');
   if (!info) throw new Error('no schema for TokenRequest');
   const { value, duplicates } = parseBody(body, request.headers['content-type'], DEFAULT_BODY_LIMITS);
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw badRequest('an object is required');
+  if (!isRecord(value)) throw badRequest('an object is required');
   const strict = query.get('fieldValidation') === 'Strict' ? 'Strict' : 'Ignore';
   const { object } = decodeObject(info, value, strict, duplicates);
   // Created a moment ago on another peer, perhaps.

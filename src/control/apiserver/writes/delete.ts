@@ -9,6 +9,7 @@
  * being deleted  | otherwise                                      | nothing
  */
 import { rfc3339 } from '../../../base/clock.js';
+import { isRecord } from '../../../base/is-record.js';
 import { sameJson } from '../../../base/same-json.js';
 import { badRequest, conflict, invalid, methodNotAllowed, notFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -50,7 +51,7 @@ function optionsFromBody(context: WriteContext): DeleteParameters {
 
 /** Reads a `DeleteOptions` object. Throws a 400 for wrong types. */
 export function deleteParameters(value: unknown): DeleteParameters {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+  if (!isRecord(value)) {
     throw badRequest('DeleteOptions: an object is required');
   }
   const input = value as Record<string, unknown>;

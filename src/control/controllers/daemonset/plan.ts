@@ -1,10 +1,11 @@
 /** What a DaemonSet needs: pods to create on nodes, pods to delete, and its status. Pure. */
+import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type { DaemonSet, DaemonSetStatus } from '../../../api/types/apps-v1.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import type { IntOrString } from '../../../api/types/machinery.js';
 import { REVISION_LABEL } from '../controllerrevision/history.js';
-import { availableInMs, isPodReady } from '../pod-state.js';
+import { availableInMs } from '../pod-state.js';
 import { nodeOf, placementOf, type Fit } from './placement.js';
 
 export interface PlanInput {
@@ -93,7 +94,7 @@ export function planPods(input: PlanInput): DaemonSetPlan {
 const isUpdated = ({ updated }: PlanInput, { metadata }: Pod) => updated.has(metadata.labels?.[REVISION_LABEL] ?? '');
 
 function isAvailable({ set, nowMs }: PlanInput, pod: Pod): boolean {
-  return isPodReady(pod) && availableInMs(pod, set.spec?.minReadySeconds ?? 0, nowMs) === 0;
+  return isReady(pod) && availableInMs(pod, set.spec?.minReadySeconds ?? 0, nowMs) === 0;
 }
 
 /** One pod a node; while surging an old one and a new one, until the new one is available. */
@@ -203,7 +204,7 @@ export function planStatus(
     if (!first) continue;
     current += 1;
     // The oldest is the one that serves.
-    if (isPodReady(first)) {
+    if (isReady(first)) {
       ready += 1;
       if (isAvailable(input, first)) available += 1;
       else waits.push(availableInMs(first, set.spec?.minReadySeconds ?? 0, nowMs) ?? 0);

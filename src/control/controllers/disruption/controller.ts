@@ -5,6 +5,7 @@
  * at all (409, tried again), so no eviction is granted twice. While the status cannot be worked out it is 0.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isReady } from '../../../api/readiness.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
@@ -18,7 +19,6 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
-import { isPodReady } from '../pod-state.js';
 import { failSafe, needsScale, planBudget, staleDisruptionInMs } from './plan.js';
 import { PodScales, type ExpectedScale } from './scale.js';
 
@@ -127,7 +127,7 @@ class BudgetReconciler {
 /** What of a pod a budget looks at. */
 function matters(pod: Pod, previous: Pod): boolean {
   return (
-    isPodReady(pod) !== isPodReady(previous) ||
+    isReady(pod) !== isReady(previous) ||
     pod.metadata.deletionTimestamp !== previous.metadata.deletionTimestamp ||
     pod.status?.phase !== previous.status?.phase ||
     !isDeepStrictEqual(pod.metadata.labels, previous.metadata.labels) ||

@@ -1,4 +1,5 @@
 /** The status of a PodDisruptionBudget. Pure; after Kubernetes' documentation of `policy/v1`. */
+import { isReady } from '../../../api/readiness.js';
 import { remainingMs } from '../../../base/clock.js';
 import { withCondition } from '../../../api/conditions.js';
 import type { DeepReadonly } from '../../../api/object.js';
@@ -6,7 +7,6 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { IntOrString } from '../../../api/types/machinery.js';
 import type { Condition } from '../../../api/types/meta-v1.js';
 import type { PodDisruptionBudget, PodDisruptionBudgetStatus } from '../../../api/types/policy-v1.js';
-import { isPodReady } from '../pod-state.js';
 import { KEPT } from '../nodelifecycle/plan.js';
 
 /** An evicted pod whose deletion has not shown after so long counts as healthy again. */
@@ -53,7 +53,7 @@ export function planBudget({ budget, pods, scale, nowMs }: BudgetInput): BudgetP
     recheckInMs = Math.min(recheckInMs ?? left + 1, left + 1);
   }
   const currentHealthy = pods.filter(
-    (pod) => !pod.metadata.deletionTimestamp && disrupted[pod.metadata.name ?? ''] === undefined && isPodReady(pod),
+    (pod) => !pod.metadata.deletionTimestamp && disrupted[pod.metadata.name ?? ''] === undefined && isReady(pod),
   ).length;
   const disruptionsAllowed = expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0;
   const observedGeneration = budget.metadata.generation ?? 0;

@@ -1,4 +1,5 @@
 /** The Endpoints object of a Service, in upstream's canonical form: one subset per set of ports, everything sorted. Pure. */
+import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type {
   EndpointAddress,
@@ -8,7 +9,6 @@ import type {
   Pod,
   Service,
 } from '../../../api/types/core-v1.js';
-import { isPodReady } from '../pod-state.js';
 import {
   addressesOf,
   familyOf,
@@ -30,9 +30,7 @@ export function planSubsets(service: Service, pods: readonly Pod[]): { subsets: 
   const groups = new Map<string, { ports: EndpointPort[]; ready: EndpointAddress[]; notReady: EndpointAddress[] }>();
   let ready = 0;
   let truncated = false;
-  const behind = pods
-    .filter((pod) => isBehind(pod, publish))
-    .sort((a, b) => Number(isPodReady(b)) - Number(isPodReady(a)));
+  const behind = pods.filter((pod) => isBehind(pod, publish)).sort((a, b) => Number(isReady(b)) - Number(isReady(a)));
   for (const pod of behind) {
     const ip = addressesOf(pod).find((address) => familyOf(address) === family);
     const ports = portsOf(service, pod);
@@ -45,7 +43,7 @@ export function planSubsets(service: Service, pods: readonly Pod[]): { subsets: 
     const key = JSON.stringify(ports);
     let group = groups.get(key);
     if (!group) groups.set(key, (group = { ports, ready: [], notReady: [] }));
-    (publish || isPodReady(pod) ? group.ready : group.notReady).push(addressOf(service, pod, ip));
+    (publish || isReady(pod) ? group.ready : group.notReady).push(addressOf(service, pod, ip));
   }
   const subsets = [...groups.entries()]
     .sort(([a], [b]) => (a < b ? -1 : 1))

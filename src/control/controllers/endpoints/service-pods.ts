@@ -1,7 +1,8 @@
 /** Which pods stand behind a Service and on which ports. Pure; shared by Endpoints and EndpointSlices. */
 import { isDeepStrictEqual } from 'node:util';
+import { isReady } from '../../../api/readiness.js';
 import type { ObjectReference, Pod, Service, ServicePort } from '../../../api/types/core-v1.js';
-import { isPodReady, isPodTerminated } from '../pod-state.js';
+import { isPodTerminated } from '../pod-state.js';
 
 export const HEADLESS_LABEL = 'service.kubernetes.io/headless';
 
@@ -81,7 +82,7 @@ function digest(pod: Pod): unknown {
     metadata.labels,
     Boolean(metadata.deletionTimestamp),
     addressesOf(pod),
-    isPodReady(pod),
+    isReady(pod),
     isPodTerminated({ status }),
     spec?.nodeName,
     spec?.hostname,

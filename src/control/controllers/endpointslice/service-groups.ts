@@ -1,4 +1,5 @@
 /** The endpoints of a Service with a selector, grouped by address family and ports. Pure. */
+import { isReady } from '../../../api/readiness.js';
 import { controllerRef } from '../claim.js';
 import type { ObjectMeta } from '../../../api/object.js';
 import { SERVICES } from '../../../api/resource.js';
@@ -14,7 +15,6 @@ import {
   podRef,
   targetPort,
 } from '../endpoints/service-pods.js';
-import { isPodReady } from '../pod-state.js';
 import { MANAGED_BY, SERVICE_NAME, type EndpointGroup } from './plan.js';
 
 export const CONTROLLER = 'endpointslice-controller.k8s.io';
@@ -51,7 +51,7 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] {
 }
 
 function endpointOf(service: Service, pod: Pod, addresses: string[]): Endpoint {
-  const serving = isPodReady(pod);
+  const serving = isReady(pod);
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   const hostname = hostnameOf(pod, service);
   return {

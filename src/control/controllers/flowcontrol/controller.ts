@@ -4,6 +4,7 @@
  * "false"; the mandatory ones are always put right.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isRecord } from '../../../base/is-record.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { withCondition } from '../../../api/conditions.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
@@ -35,7 +36,7 @@ export function correction<T extends Specified>(wanted: T, present: T | undefine
 }
 
 function contains(present: unknown, wanted: unknown): boolean {
-  if (typeof wanted !== 'object' || wanted === null || Array.isArray(wanted)) {
+  if (!isRecord(wanted)) {
     if (!Array.isArray(wanted)) return present === wanted;
     return (
       Array.isArray(present) &&

@@ -8,6 +8,7 @@
  * A pod that a minority evicted is replaced but never counted, and a minority fails no Job that has a pod out of its reach.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isReady } from '../../../api/readiness.js';
 import type { BackoffOptions } from '../../../base/backoff.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
@@ -23,7 +24,7 @@ import type { SharedDeps } from '../deps.js';
 import { Expectations } from '../expectations.js';
 import { BY_NAMESPACE, candidatesOf } from '../informer-set.js';
 import { MAJORITY_RETRY_MS } from '../majority.js';
-import { isPodReady, isPodTerminated } from '../pod-state.js';
+import { isPodTerminated } from '../pod-state.js';
 import { isOutOfReach, isPresumedLost } from '../presumed-lost.js';
 import { SeenWrites } from '../seen-writes.js';
 import { account, finish, sameStatus, setNumber, settle } from './accounting.js';
@@ -229,7 +230,7 @@ class JobReconciler {
     const deleted = active.filter((_, i) => errors[i] === undefined);
     return {
       active: active.length - deleted.length,
-      ready: ready - deleted.filter(isPodReady).length,
+      ready: ready - deleted.filter(isReady).length,
       terminating: terminating + deleted.length,
       error: errors.find((error) => error !== undefined),
     };
@@ -249,7 +250,7 @@ class JobReconciler {
       const deleted = remove.filter((_, i) => errors[i] === undefined);
       return {
         active: active.length - deleted.length,
-        ready: ready - deleted.filter(isPodReady).length,
+        ready: ready - deleted.filter(isReady).length,
         terminating: terminating + deleted.length,
         error: errors.find((error) => error !== undefined),
       };

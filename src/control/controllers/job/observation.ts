@@ -1,6 +1,7 @@
 /** What a Job's status and pods say together. Pure. */
+import { isReady } from '../../../api/readiness.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import { isPodActive, isPodReady } from '../pod-state.js';
+import { isPodActive } from '../pod-state.js';
 import { recordEnded, type BackoffRecord } from './backoff.js';
 import { IndexSet } from './index-set.js';
 import {
@@ -66,7 +67,7 @@ export function observe(
     job,
     pods,
     active,
-    ready: active.filter(isPodReady).length,
+    ready: active.filter(isReady).length,
     terminating: pods.filter(isTerminating).length,
     tracked,
     counted,

@@ -4,8 +4,8 @@
  * upstream's replica calculator.
  */
 import type { DeepReadonly } from '../../../api/object.js';
+import { isReady } from '../../../api/readiness.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import { isPodReady } from '../pod-state.js';
 import { MetricsError, type PodMetrics } from './metrics-reader.js';
 import type { PodGroups } from './pod-groups.js';
 
@@ -101,7 +101,7 @@ export function replicasByTotal(
       'unable to calculate ready pods: no pods returned by selector while calculating replica count',
     );
   }
-  return enough(ratio, pods.filter((pod) => pod.status?.phase === 'Running' && isPodReady(pod)).length);
+  return enough(ratio, pods.filter((pod) => pod.status?.phase === 'Running' && isReady(pod)).length);
 }
 
 /** For a value of which each pod is to have its share. */

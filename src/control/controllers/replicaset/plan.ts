@@ -1,10 +1,11 @@
 /** What a ReplicaSet needs: pods to create or delete, and its status. Pure. */
+import { isReady } from '../../../api/readiness.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { sameJson } from '../../../base/same-json.js';
 import type { DeepReadonly } from '../../../api/object.js';
 import type { ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import { availableInMs, isPodReady } from '../pod-state.js';
+import { availableInMs } from '../pod-state.js';
 import { podsToDelete } from './ranking.js';
 
 export interface ReplicaSetPlan {
@@ -48,7 +49,7 @@ export function planStatus(
   const coming = waits.filter((wait) => wait > 0);
   const conditions = conditionsOf(replicaSet, failure, nowMs);
   const labelled = pods.filter((pod) => template.every(([key, value]) => pod.metadata.labels?.[key] === value)).length;
-  const ready = pods.filter(isPodReady).length;
+  const ready = pods.filter(isReady).length;
   const available = waits.length - coming.length;
   const observedGeneration = replicaSet.metadata.generation;
   return {

@@ -1,8 +1,9 @@
 /** Which pods a ReplicaSet gives up first, in upstream's order (`ActivePodsWithRanks`). Pure. */
+import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type { DeepReadonly } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import { isPodReady, maxRestarts, readySinceMs } from '../pod-state.js';
+import { maxRestarts, readySinceMs } from '../pod-state.js';
 import { isStandIn } from '../presumed-lost.js';
 
 export const POD_DELETION_COST = 'controller.kubernetes.io/pod-deletion-cost';
@@ -33,12 +34,12 @@ export function podsToDelete<T extends ReadonlyPod>(
 
 /** Negative when `a` is to be deleted before `b`. */
 function compare(a: ReadonlyPod, b: ReadonlyPod, rank: (pod: ReadonlyPod) => number, nowMs: number): number {
-  const ready = isPodReady(a);
+  const ready = isReady(a);
   return (
     // Unassigned before assigned, pending before running, not ready before ready, cheap before dear.
     Number(Boolean(a.spec?.nodeName)) - Number(Boolean(b.spec?.nodeName)) ||
     phaseOf(a) - phaseOf(b) ||
-    Number(ready) - Number(isPodReady(b)) ||
+    Number(ready) - Number(isReady(b)) ||
     deletionCost(a) - deletionCost(b) ||
     // Not upstream: after a merge the original keeps its work and its ephemeral volumes.
     Number(isStandIn(b)) - Number(isStandIn(a)) ||

@@ -9,10 +9,11 @@
  * | pods beyond the range, highest first | deleted, each when those below are healthy |
  * | rolling update, highest first down to the partition | one that is not of the update's revision is deleted when those above are healthy |
  */
+import { isReady } from '../../../api/readiness.js';
 import type { StatefulSet, StatefulSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod, PodTemplateSpec } from '../../../api/types/core-v1.js';
 import { REVISION_LABEL } from '../controllerrevision/history.js';
-import { availableInMs, isPodReady } from '../pod-state.js';
+import { availableInMs } from '../pod-state.js';
 import { ordinalOf, podOf, startOf, wished, withIdentity } from './identity.js';
 
 export interface Revision {
@@ -58,7 +59,7 @@ interface Member {
 const MAX_CREATIONS = 500;
 
 const isTerminating = ({ metadata }: Pod) => metadata.deletionTimestamp !== undefined;
-const isRunningAndReady = (pod: Pod) => pod.status?.phase === 'Running' && isPodReady(pod);
+const isRunningAndReady = (pod: Pod) => pod.status?.phase === 'Running' && isReady(pod);
 const isHealthy = (pod: Pod | undefined): boolean => pod !== undefined && isRunningAndReady(pod) && !isTerminating(pod);
 export const revisionOf = ({ metadata }: Pod): string => metadata.labels?.[REVISION_LABEL] ?? '';
 

@@ -10,6 +10,7 @@ import { semanticEqual } from '../../../api/strategy/equality.js';
 import type { Pod, PodExtendedResourceClaimStatus } from '../../../api/types/core-v1.js';
 import type { AllocationResult, ResourceClaim } from '../../../api/types/resource-v1.js';
 import type { Client } from '../../../client/client.js';
+import { untilAll } from '../binding-wait.js';
 import { BINDING_TIMEOUT_MS, bindingStateOf } from './binding-conditions.js';
 import type { DeviceView } from './device-view.js';
 import type { ExtendedClaim } from './extended-claim.js';
@@ -104,26 +105,9 @@ export class DeviceBinder {
       const state = bindingStateOf(current, this.deps.clock.nowMs());
       return state === 'failed' ? new Error(`the devices of claim ${name} failed to become ready`) : state;
     };
-    return new Promise((resolve, reject) => {
-      const end = (error?: Error) => {
-        cancel();
-        unsubscribe();
-        signal.removeEventListener('abort', aborted);
-        if (error) reject(error);
-        else resolve();
-      };
-      const aborted = () => end(new Error('the scheduler stops'));
-      const look = () => {
-        const states = written.map(stateOf);
-        const failure = states.find((state) => state instanceof Error);
-        if (failure || states.every((state) => state === 'ready')) end(failure);
-      };
-      const cancel = this.deps.clock.timer(BINDING_TIMEOUT_MS, () => end(new Error('device binding timeout')));
-      const unsubscribe = this.view.onChange(look);
-      signal.addEventListener('abort', aborted, { once: true });
-      if (signal.aborted) aborted();
-      else look();
-    });
+    const { clock } = this.deps;
+    const wait = { clock, view: this.view, signal, timeoutMs: BINDING_TIMEOUT_MS };
+    return untilAll({ ...wait, timeoutMessage: 'device binding timeout' }, 'ready', () => written.map(stateOf));
   }
 }
 

@@ -11,6 +11,7 @@ import type { SelectableNode } from '../../../api/selectors/node.js';
 import { ANNOTATION, annotationOf, fitsNode, isFullyBound, isReservedFor } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
+import { untilAll } from '../binding-wait.js';
 import { offerOf, readPodClaims, type VolumeOffer } from './pod-claims.js';
 import type { VolumeView } from './volume-view.js';
 
@@ -100,28 +101,9 @@ export class VolumeBinder {
     selected: ReadonlyMap<string, bigint>,
     signal: AbortSignal,
   ): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const end = (error?: Error) => {
-        cancel();
-        unsubscribe();
-        signal.removeEventListener('abort', aborted);
-        if (error) reject(error);
-        else resolve();
-      };
-      const aborted = () => end(new Error('the scheduler stops'));
-      const look = () => {
-        const states = open.map((claim) => this.stateOf(claim, node, selected));
-        const refusal = states.find((state) => state instanceof Error);
-        if (refusal) end(refusal);
-        else if (states.every((state) => state === 'bound')) end();
-      };
-      const late = () => end(new Error('binding volumes: context deadline exceeded'));
-      const cancel = this.deps.clock.timer(this.timeoutMs, late);
-      const unsubscribe = this.view.onChange(look);
-      signal.addEventListener('abort', aborted, { once: true });
-      if (signal.aborted) aborted();
-      else look();
-    });
+    const timeoutMessage = 'binding volumes: context deadline exceeded';
+    const wait = { clock: this.deps.clock, view: this.view, signal, timeoutMs: this.timeoutMs, timeoutMessage };
+    return untilAll(wait, 'bound', () => open.map((claim) => this.stateOf(claim, node, selected)));
   }
 
   /** @param selected since when claims have their node: later they can have lost it. */

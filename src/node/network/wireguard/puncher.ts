@@ -5,6 +5,7 @@
  * opens its own NAT, and reports; unless that already worked, the leader then does the same. Taking turns matters: two handshakes that
  * cross cancel each other. And since an attempt drops the session, none is made unless both agents see the tunnel fail.
  */
+import { backoffMs } from '../../../base/backoff.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { isRecord } from '../../../base/is-record.js';
 import type { PathMesh } from '../paths/mesh.js';
@@ -31,12 +32,11 @@ interface Progress {
 
 const CHANNEL = 'wireguard';
 const QUICK_ATTEMPTS = 10;
-const QUICK_PAUSE_MS = 1_000;
-const MAX_PAUSE_MS = 30_000;
+const PAUSES = { baseMs: 1_000, maxMs: 30_000 };
 /** Unanswered probes after which a session is given up. */
 const SESSION_LOST_AFTER = 3;
 
-const pauseAfter = (count: number) => Math.min(MAX_PAUSE_MS, QUICK_PAUSE_MS * 2 ** Math.max(0, count - QUICK_ATTEMPTS));
+const pauseAfter = (count: number) => backoffMs(count - QUICK_ATTEMPTS + 1, PAUSES);
 
 export class Puncher {
   private readonly progress = new WeakMap<Remote, Progress>();

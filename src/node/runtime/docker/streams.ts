@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import type { Duplex, Readable } from 'node:stream';
 import type Docker from 'dockerode';
+import { backoffMs } from '../../../base/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import type { ExecOptions, LogChunk, LogOptions, TakeOutput } from '../runtime.js';
 import { RuntimeError } from '../runtime.js';
@@ -125,7 +126,7 @@ const stateOf = (engine: DockerEngine, execId: string) =>
  */
 async function killExec(engine: DockerEngine, clock: Clock, execId: string): Promise<void> {
   const untilMs = clock.monotonicMs() + LATE_START_MS;
-  for (let pauseMs = EXIT_CODE_PAUSE_MS; clock.monotonicMs() < untilMs; pauseMs = Math.min(2 * pauseMs, 1_000)) {
+  for (let attempt = 1; clock.monotonicMs() < untilMs; attempt++) {
     try {
       const { Running, ExitCode, Pid } = await stateOf(engine, execId);
       if (Running && Pid > 0) return killSession(Pid);
@@ -134,7 +135,7 @@ async function killExec(engine: DockerEngine, clock: Clock, execId: string): Pro
       // The command went with its container; whatever else it is may pass.
       if (error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND') return;
     }
-    await clock.sleep(pauseMs);
+    await clock.sleep(backoffMs(attempt, { baseMs: EXIT_CODE_PAUSE_MS, maxMs: 1_000 }));
   }
 }
 

@@ -3,6 +3,7 @@
  * write of its own structures, and refuses `remount,rw`. So once there is room, the containers that use its volumes are
  * killed, and the pool is unmounted and mounted again. They then restart as after a power failure: what was synced is there.
  */
+import { backoffMs } from '../../../base/backoff.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -35,7 +36,8 @@ export class PoolRecovery implements Service {
   /** Also while the pool is not mounted because the last attempt failed halfway. */
   private isFailed = false;
   private triedAtMs = -Infinity;
-  private pauseMs = 0;
+  /** Attempts since the pool last stayed writable for a long time. */
+  private attempts = 0;
 
   constructor(
     private readonly deps: PoolRecoveryDeps,
@@ -69,8 +71,8 @@ export class PoolRecovery implements Service {
         this.say('Warning', 'VolumePoolReadOnly', `${text} It is mounted again once ${mib(ROOM_BYTES)} are free.`);
       }
       const sinceMs = clock.monotonicMs() - this.triedAtMs;
-      if (free < ROOM_BYTES || sinceMs < this.pauseMs) return;
-      this.pauseMs = sinceMs > 2 * MAX_PAUSE_MS ? CHECK_MS : Math.min(2 * this.pauseMs, MAX_PAUSE_MS);
+      if (free < ROOM_BYTES || sinceMs < backoffMs(this.attempts, { baseMs: CHECK_MS, maxMs: MAX_PAUSE_MS })) return;
+      this.attempts = sinceMs > 2 * MAX_PAUSE_MS ? 1 : this.attempts + 1;
       this.triedAtMs = clock.monotonicMs();
       await pool.remount(users);
       this.setFailed(false);
