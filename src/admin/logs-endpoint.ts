@@ -9,7 +9,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
-import { lastOf, mergeByTime } from '../base/merge-by-time.js';
+import { lastOf, mergeByTime } from '../node/logs/merge-by-time.js';
 import { ApiError, badRequest } from '../api/errors.js';
 import { parseLabelSelector } from '../api/selectors/label.js';
 import type { Node } from '../api/types/core-v1.js';

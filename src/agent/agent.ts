@@ -10,6 +10,7 @@ import '../base/polyfill.js';
 import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { CAPABILITIES } from '../api/capabilities.js';
 import { systemClock } from '../base/clock.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
@@ -160,7 +161,7 @@ async function assemble(
     ...(config.safeMode ? { safeMode: true } : {}),
   });
   // Before it connects: an agent without this attribute is taken for a release that cannot encrypt.
-  mesh.peerMesh.setAttribute('podNetwork', config.podNetwork);
+  mesh.peerMesh.setAttribute(CAPABILITIES.encryptedPaths, config.podNetwork);
   const disk = new SealedDisk(
     new LevelDisk(join(config.dataDir, 'store')),
     await storeKeyFor(config.dataDir),

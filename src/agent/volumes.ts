@@ -22,7 +22,7 @@ import { PoolRecovery } from '../node/volumes/pool/recovery.js';
 import { ReplicatedVolumes } from '../node/volumes/replicated/replicated-volumes.js';
 import { transferHandlers } from '../node/volumes/replicated/transfer.js';
 import { recordUse, volumesInUse } from '../node/volumes/replicated/volume-users.js';
-import { mountWriters } from '../node/volumes/replicated/writers.js';
+import { mountWriters } from '../host/writers.js';
 import { ServiceAccountTokens } from '../node/volumes/service-account-tokens.js';
 import { snapshotter } from '../node/volumes/snapshots/snapshotter.js';
 import { TrashKeeper } from '../node/volumes/trash/keeper.js';

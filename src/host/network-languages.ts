@@ -1,5 +1,5 @@
 /** The emitters for the programs that configure the kernel's network. */
-import { createEmitter, type Emitted } from '../base/emitter.js';
+import { createEmitter, type Emitted } from './emitter.js';
 
 /** Input of `iptables-restore`. */
 export type Iptables = Emitted<'iptables'>;

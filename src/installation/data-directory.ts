@@ -2,7 +2,7 @@
 import { lstat, readdir, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../host/command.js';
-import { mountPoints } from '../node/volumes/mounts.js';
+import { mountPoints } from '../host/mounts.js';
 import { restoreQuotas } from '../node/volumes/pool/btrfs-quotas.js';
 import { OUTGOING } from '../node/volumes/replicated/outgoing-clones.js';
 

@@ -77,15 +77,15 @@ export const PRESUMED_MS = 15_000;
 /** Ports of a machine that are tried at once. */
 const MAX_ADDRESSES = 4;
 /** Machines that one peer names to the others, and characters of their names; beyond, they have to see for themselves. */
-const MAX_TOLD = 16;
-const MAX_TOLD_CHARS = 2_000;
+const MAX_ANNOUNCED = 16;
+const MAX_ANNOUNCED_CHARS = 2_000;
 
 export class MachineWatch implements Service {
   readonly name = 'machine-watch';
   private readonly machines = new Map<string, Machine>();
   private readonly listeners = new Set<(name: string) => void>();
   private readonly shown = new Map<string, boolean>();
-  private told = '';
+  private announced = '';
   private cancel: Cancel | undefined;
 
   constructor(
@@ -202,10 +202,10 @@ export class MachineWatch implements Service {
 
   private tell(): void {
     const names = [...this.machines].filter(([, { answered }]) => answered).map(([name]) => name);
-    const told = names.toSorted().slice(0, MAX_TOLD);
-    while (told.join().length > MAX_TOLD_CHARS) told.pop();
-    if (told.join() === this.told) return;
-    this.told = told.join();
-    this.deps.tell(told);
+    const announced = names.toSorted().slice(0, MAX_ANNOUNCED);
+    while (announced.join().length > MAX_ANNOUNCED_CHARS) announced.pop();
+    if (announced.join() === this.announced) return;
+    this.announced = announced.join();
+    this.deps.tell(announced);
   }
 }

@@ -1,6 +1,7 @@
 /** Wires what a peer does for workers: it admits them, feeds them, passes their messages on and renews their certificates. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { CAPABILITIES, lacksCapability } from '../api/capabilities.js';
 import type { FeedHub } from './peer/feed-hub.js';
 import type { WorkerHandlers } from './peer/routes.js';
 import { createTokenStore } from '../admin/tokens.js';
@@ -70,8 +71,6 @@ export interface Workers {
   demote(token: string): Promise<void>;
 }
 
-/** A peer says with this attribute that it knows workers. An earlier release would give them more than their own. */
-const SERVES_WORKERS = 'servesWorkers';
 /** Each is 6 bytes in every TLS handshake. */
 const MAX_CERTIFIED_WORKERS = 256;
 const CERTIFY_AFTER_MS = 500;
@@ -93,7 +92,7 @@ export function createWorkers(base: ComponentBase, config: AgentConfig, parts: W
   const { peerMesh } = parts.mesh;
   const { clusterId, clusterCidr, serviceCidr, nodeName } = identity;
   const deps = { ...base, client: api.client };
-  peerMesh.setAttribute(SERVES_WORKERS, true);
+  peerMesh.setAttribute(CAPABILITIES.workers, true);
   const nodes = new Informer<Node>(deps, NODES);
   nodes.addHandler(directory);
   const peers = () => peerMesh.peers().filter(({ witness }) => !witness);
@@ -109,7 +108,7 @@ export function createWorkers(base: ComponentBase, config: AgentConfig, parts: W
 
   const outdatedPeers = () =>
     peers()
-      .flatMap(({ name, attributes }) => (attributes['version'] && !attributes[SERVES_WORKERS] ? [name] : []))
+      .flatMap(({ name, attributes }) => (lacksCapability(attributes, 'workers') ? [name] : []))
       .join(', ');
   const refusal = () =>
     outdatedPeers() === ''

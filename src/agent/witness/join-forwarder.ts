@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { ConnectionLimit, TcpForwarder, type TcpAddress } from '../../host/tcp-forwarder.js';
+import { ConnectionLimit, TcpForwarder, type TcpAddress } from '../../net/tcp-forwarder.js';
 import type { PeerMesh } from '../../p2p/peer-mesh.js';
 
 /** The mesh stream that carries a join. */

@@ -139,9 +139,9 @@ function placeOf(whole: { value: unknown }, pointer: string, isGap = false): Pla
     }
     const inserts = isGap && i === tokens.length - 1;
     const places = at.length + Number(inserts);
-    const told = inserts && token === '-' ? -1 : /^-?\d+$/.test(token) ? Number(token) : places;
-    if (told >= places || told < -places) throw rejected(new Error(`no such index in ${pointer}`));
-    place = { list: at, index: told < 0 ? places + told : told };
+    const requested = inserts && token === '-' ? -1 : /^-?\d+$/.test(token) ? Number(token) : places;
+    if (requested >= places || requested < -places) throw rejected(new Error(`no such index in ${pointer}`));
+    place = { list: at, index: requested < 0 ? places + requested : requested };
   }
   return place;
 }

@@ -168,10 +168,10 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
 
   async function finish(restore: BackupRestore, { bound, unusable }: Progress, restored: string): Promise<void> {
     const left = (restore.status?.claims ?? []).filter(({ uid }) => !bound.has(uid));
-    const told = left.map(
+    const reasons = left.map(
       ({ namespace, name, uid }) => `claim ${namespace}/${name}: ${unusable.get(uid) ?? 'it was deleted'}`,
     );
-    const message = [restored, ...told.slice(0, 3)].join('; ');
+    const message = [restored, ...reasons.slice(0, 3)].join('; ');
     if (unusable.size > 0 || (left.length > 0 && bound.size === 0)) return fail(restore, message);
     await update(restore, { message, phase: 'Completed' });
     events.event(restore, 'Normal', 'RestoreCompleted', message);

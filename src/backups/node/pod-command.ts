@@ -3,7 +3,7 @@ import type { RawData } from 'ws';
 import { BackupError } from '../../api/backups/resources.js';
 import type { Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
-import { webSockets } from '../../base/web-sockets.js';
+import { webSockets } from '../../net/web-sockets.js';
 import type { NodeServers } from '../../cluster/network/node-servers.js';
 
 export interface PodCommand {

@@ -1,7 +1,7 @@
 /** The identity provider as the command line uses it: the code flow with PKCE, the device flow (RFC 8628), refresh and revocation. */
 import * as oauth from 'oauth4webapi';
 import { authorizationUrl, type GrantedTokens, type LoginSettings } from '../../api/authentication/login.js';
-import { httpsFetch, isHttpsUrl, type HttpsFetch } from '../../base/https-fetch.js';
+import { httpsFetch, isHttpsUrl, type HttpsFetch } from '../../net/https-fetch.js';
 import { isRecord } from '../../base/is-record.js';
 import { openInBrowser } from '../browser.js';
 import type { CliContext } from '../context.js';

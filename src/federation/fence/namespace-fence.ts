@@ -10,12 +10,12 @@ import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { SITE_FENCE_MS } from '../../api/federation/fencing.js';
 import type { Runtime } from '../../node/runtime/runtime.js';
-import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
-import type { VolumeGuard } from '../../node/volumes/replicated/guard.js';
+import { KeyedMutex } from '../../base/keyed-mutex.js';
+import type { WriterGuard } from '../../host/writer-guard.js';
 import type { NodePermits, NodePermitsDeps } from '../lease/node-permits.js';
 
 type Permits = Pick<NodePermits, 'untilMs' | 'hasDeadline' | 'synced' | 'start' | 'stop'>;
-type Guard = Pick<VolumeGuard, 'hold' | 'release' | 'remainingMs' | 'endedAtMs'>;
+type Guard = Pick<WriterGuard, 'hold' | 'release' | 'remainingMs' | 'endedAtMs'>;
 
 export interface NamespaceFenceDeps {
   readonly clock: Clock;

@@ -1,8 +1,8 @@
 /** The fence of a real machine. */
 import { join } from 'node:path';
 import type { Command } from '../../host/command.js';
-import { VolumeGuard } from '../../node/volumes/replicated/guard.js';
-import { containerWriters } from '../../node/volumes/replicated/writers.js';
+import { WriterGuard } from '../../host/writer-guard.js';
+import { containerWriters } from '../../host/writers.js';
 import { NodePermits, type NodePermitsDeps } from '../lease/node-permits.js';
 import { NamespaceFence, type NamespaceFenceDeps } from './namespace-fence.js';
 
@@ -15,7 +15,7 @@ export function nodeFence(deps: NodeFenceDeps, nodeName: string, dataDir: string
     permits: (hooks) => new NodePermits({ ...deps, ...hooks }, nodeName),
     // In a directory of its own: the volumes' watcher may be that of an earlier release.
     guard: (containersOf) =>
-      new VolumeGuard(
+      new WriterGuard(
         {
           command: deps.command,
           monotonicMs: () => deps.clock.monotonicMs(),

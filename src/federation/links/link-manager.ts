@@ -55,7 +55,7 @@ export class LinkManager implements Links, Service {
   private cancels: Cancel[] = [];
   private isRunning = false;
   /** What listeners were last told about. */
-  private told: readonly unknown[] = [];
+  private notifiedState: readonly unknown[] = [];
   private readonly connectedGauge;
 
   constructor(private readonly deps: LinkManagerDeps) {
@@ -230,8 +230,8 @@ export class LinkManager implements Links, Service {
     if (!this.isRunning) return;
     this.relay.announce(this.links.filter(({ sessions }) => !sessions.isEmpty).map(({ clusterId }) => clusterId));
     const state = this.links.flatMap((link) => [link.record, link.heard, link.isConnected(), link.isUnlinked]);
-    if (state.length === this.told.length && state.every((item, i) => item === this.told[i])) return;
-    this.told = state;
+    if (state.length === this.notifiedState.length && state.every((item, i) => item === this.notifiedState[i])) return;
+    this.notifiedState = state;
     for (const link of this.links) this.connectedGauge.set(Number(link.isConnected()), { link: link.name });
     for (const listener of this.listeners) {
       try {

@@ -7,7 +7,7 @@ import { isRecord } from '../../base/is-record.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Random } from '../../base/random.js';
 import type { TlsMaterial } from '../../base/tls.js';
-import { splice } from '../../host/tcp-forwarder.js';
+import { splice } from '../../net/tcp-forwarder.js';
 import type { Administration } from './administration.js';
 import { MAX_HEADER_BYTES, parseHeader, refuse, type CallHeader, type Handlers } from './calls.js';
 import { parseDescription, updatedDescription, type Description } from './description.js';

@@ -10,7 +10,7 @@ import { PROTECTIONS, roleOf, type Protection } from '../../api/federation/prote
 import { dns1123Label } from '../../api/names.js';
 import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
+import { KeyedMutex } from '../../base/keyed-mutex.js';
 import { isName, LEASE_METHOD, parseLeaseRequest } from '../lease/lease-calls.js';
 import { findLease, leaseRegisters, registerKey } from '../lease/register-store.js';
 import { outranks } from '../lease/register.js';

@@ -1,11 +1,11 @@
 /** The exporting side, on every peer: it tells linked clusters about exports in offered namespaces, and connects them to endpoints. */
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { ApiError, serviceUnavailable } from '../../api/errors.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Service } from '../../base/lifecycle.js';
-import { dialTcp, splice, type TcpAddress } from '../../host/tcp-forwarder.js';
+import { dialTcp, splice, type TcpAddress } from '../../net/tcp-forwarder.js';
 import { candidatesOf, choose, isNodeLoopback } from '../../node/proxy/endpoints.js';
 import { reachableSlices, type EndpointHosts } from '../../node/proxy/host-endpoints.js';
 import type { Caller, Link, StreamTaker } from '../links/link.js';

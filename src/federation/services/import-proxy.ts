@@ -9,7 +9,7 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
-import { ConnectionLimit, TcpForwarder } from '../../host/tcp-forwarder.js';
+import { ConnectionLimit, TcpForwarder } from '../../net/tcp-forwarder.js';
 import type { FederationEnvironment } from '../part.js';
 import type { Catalog } from './catalog.js';
 import { CONNECT } from './exporter.js';

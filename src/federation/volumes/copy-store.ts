@@ -13,7 +13,7 @@ import type { Clock } from '../../base/clock.js';
 import { renameForGood } from '../../base/directories.js';
 import type { Random } from '../../base/random.js';
 import type { Command } from '../../host/command.js';
-import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
+import { KeyedMutex } from '../../base/keyed-mutex.js';
 import type { MachinePool } from '../../node/volumes/pool/machine-pool.js';
 import { checkVolumeName } from '../../node/volumes/pool/volume-pool.js';
 import type { Disposal, Trash } from '../../node/volumes/trash/trash.js';

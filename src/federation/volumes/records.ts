@@ -4,7 +4,7 @@ import { isNotFound } from '../../api/errors.js';
 import { CONFIGMAPS } from '../../api/resource.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
-import { KeyedMutex } from '../../node/volumes/keyed-mutex.js';
+import { KeyedMutex } from '../../base/keyed-mutex.js';
 
 const NAMESPACE = 'kube-system';
 const KEY = 'volumes';

@@ -45,7 +45,7 @@ export class DeviceManager {
   private readonly servers: { registration?: RpcServer; podResources?: RpcServer } = {};
   private local: ReadonlyMap<string, DeviceSource> = new Map();
   private isSweeping = false;
-  private told = { counts: '', health: '' };
+  private reported = { counts: '', health: '' };
 
   constructor(
     private readonly deps: Deps,
@@ -206,10 +206,10 @@ export class DeviceManager {
       ledger.allocations.map(({ resource, ids }) => ids.map((id) => this.deviceHealth(resource, id))),
       ledger.claims.map(({ devices }) => devices.map((device) => this.drivers.healthOf(device))),
     ]);
-    const { told } = this;
-    this.told = { counts, health };
-    if (health !== told.health) for (const uid of this.holders()) deps.onHealthChange(uid);
-    if (counts === told.counts) return;
+    const { reported } = this;
+    this.reported = { counts, health };
+    if (health !== reported.health) for (const uid of this.holders()) deps.onHealthChange(uid);
+    if (counts === reported.counts) return;
     deps.onStatusChange();
     void this.turns
       .run('save', () => ledger.save())

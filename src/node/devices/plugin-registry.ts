@@ -77,8 +77,8 @@ export class PluginRegistry {
     const options = { clock, timeoutMs: CALL_MS, signal: this.abort.signal };
     known.againMs = clock.monotonicMs() + RETRY_MS;
     try {
-      const told = await call<PluginInfo>(path, METHODS.getInfo, {}, options);
-      const info = { ...told, endpoint: told.endpoint || path };
+      const answer = await call<PluginInfo>(path, METHODS.getInfo, {}, options);
+      const info = { ...answer, endpoint: answer.endpoint || path };
       const handler = this.handlers.get(info.type);
       try {
         await handler?.register(info);

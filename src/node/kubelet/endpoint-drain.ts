@@ -31,13 +31,13 @@ export class EndpointDrain {
   async of(pod: Pod, graceSeconds: number): Promise<void> {
     if (this.stateOf(pod) === 'none') return;
     const lateMs = Math.min(MAX_WAIT_MS, graceSeconds * 250);
-    const told = new AbortController();
-    const check = () => (this.stateOf(pod) === 'asked' ? undefined : told.abort());
+    const drained = new AbortController();
+    const check = () => (this.stateOf(pod) === 'asked' ? undefined : drained.abort());
     this.waiting.add(check);
     check();
-    await this.clock.sleep(lateMs, told.signal).catch(() => undefined);
+    await this.clock.sleep(lateMs, drained.signal).catch(() => undefined);
     this.waiting.delete(check);
-    if (told.signal.aborted) await this.clock.sleep(Math.min(SETTLE_MS, lateMs));
+    if (drained.signal.aborted) await this.clock.sleep(Math.min(SETTLE_MS, lateMs));
   }
 
   /** Whether a Service sends requests to it, or did until a moment ago. */

@@ -1,6 +1,6 @@
 /** What a pod sees of names: its hostname, `/etc/hosts` and resolver settings, as the kubelet makes them. */
 import { parseAddress, quoted } from '../../base/ip-address.js';
-import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../base/resolver-files.js';
+import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../host/resolver-files.js';
 import { dnsAliasesOf } from '../../api/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 

@@ -3,7 +3,7 @@
  * told as it happens.
  */
 import { Readable } from 'node:stream';
-import { lastOf } from '../../base/merge-by-time.js';
+import { lastOf } from './merge-by-time.js';
 import { ApiError } from '../../api/errors.js';
 import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
 import type { LogFeed, MergedLine } from './log-feed.js';

@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { mergeByTime } from '../../base/merge-by-time.js';
+import { mergeByTime } from './merge-by-time.js';
 import { parseLabelSelector } from '../../api/selectors/label.js';
 import { filesOf } from './cri-file.js';
 import { fromCri, lineJoiner, sortable } from '../runtime/cri-lines.js';

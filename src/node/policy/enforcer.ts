@@ -109,7 +109,7 @@ export class PolicyEnforcer implements Service {
   private readonly controller: Controller;
   private readonly waiting = new Set<Waiting>();
   /** What the Node says, once that is known. */
-  private told: { readonly problem: string | undefined } | undefined;
+  private reported: { readonly problem: string | undefined } | undefined;
   private verifiedMs = -Infinity;
   private begun = false;
   private watching = false;
@@ -319,10 +319,10 @@ export class PolicyEnforcer implements Service {
   }
 
   private async tell(problem: string | undefined): Promise<void> {
-    if (this.told && this.told.problem === problem) return;
+    if (this.reported && this.reported.problem === problem) return;
     try {
       await reportUnenforced(this.deps, this.options.nodeName, problem);
-      this.told = { problem };
+      this.reported = { problem };
     } catch (error) {
       if (isNotFound(error)) return;
       this.deps.log.warn('cannot update the Node condition for NetworkPolicy enforcement', { error: errorText(error) });

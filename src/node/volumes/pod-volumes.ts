@@ -18,7 +18,7 @@ import { hostPath } from './host-path.js';
 import type { ObjectSource } from './object-source.js';
 import { payloadOf } from './payloads.js';
 import { mountArguments, TMPFS_SOURCE, tmpfsSize } from './mount-arguments.js';
-import { isMountPoint, removeTree, unmountBelow } from './mounts.js';
+import { isMountPoint, removeTree, unmountBelow } from '../../host/mounts.js';
 import { pathSegment, relativeSegments } from './safe-paths.js';
 import type { TokenSource } from './service-account-tokens.js';
 import type { StorageOperations } from './storage-operations.js';

@@ -6,7 +6,7 @@
 import { chmod, chown, mkdir, readdir, readlink, realpath, rmdir, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { runOrThrow, type Command } from '../../host/command.js';
-import { mountsBelow, unmountBelow } from './mounts.js';
+import { mountsBelow, unmountBelow } from '../../host/mounts.js';
 import { PinnedFile } from './pinned-file.js';
 import { relativeSegments } from './safe-paths.js';
 import { VolumeError } from './volume-error.js';

@@ -11,7 +11,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import type { TlsMaterial, TlsRenewals } from '../../base/tls.js';
-import { bundleOf } from '../../base/tls-renewals.js';
+import { bundleOf } from '../../net/tls-renewals.js';
 import { ADMIN, type CertificatePem, type ServingRequest } from '../ca/authority.js';
 import { renewCertificate } from '../ca/founding.js';
 import { renewalDue } from '../ca/pem.js';

@@ -10,7 +10,7 @@
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
 import { derivedPrivateKey } from '../ca/derived-key.js';
-import { keyIdOf } from '../../base/key-id.js';
+import { keyIdOf } from './key-id.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { ObjectLookups } from './lookups.js';

@@ -10,7 +10,7 @@
 import { open, readdir, readFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ByteReader, fixed32, fixed64 } from './bytes.js';
-import { crc32c, unmasked } from './crc32c.js';
+import { crc32c } from '../../base/crc32c.js';
 import { uncompress } from './snappy.js';
 
 export interface FileProblem {
@@ -322,4 +322,10 @@ async function readAt({ file, name, size }: Table, offset: number, length: numbe
   const { bytesRead } = await file.read(buffer, 0, length, offset);
   if (bytesRead < length) throw new Damage(name, 'is cut off');
   return buffer;
+}
+
+/** LevelDB stores a checksum rotated and shifted, since a checksum of data that holds checksums is a poor one. */
+function unmasked(stored: number): number {
+  const rotated = (stored - 0xa282ead8) >>> 0;
+  return ((rotated >>> 17) | (rotated << 15)) >>> 0;
 }

@@ -32,7 +32,7 @@ export class WorkerCredentials implements Service, TlsRenewals {
   readonly name = 'worker-credentials';
   private readonly controller: Controller;
   private readonly listeners = new Set<(tls: TlsMaterial) => void>();
-  private told: Pick<FeedInfo, 'ca' | 'issuer' | 'servers'> | undefined;
+  private feedInfo: Pick<FeedInfo, 'ca' | 'issuer' | 'servers'> | undefined;
   /** The last certificate of a CA that it has left. Peers switch at different times, and it must not go back. */
   private former: X509Certificate | undefined;
 
@@ -62,7 +62,7 @@ export class WorkerCredentials implements Service, TlsRenewals {
   }
 
   follow({ ca, issuer, servers }: FeedInfo): void {
-    this.told = { ca, issuer, servers };
+    this.feedInfo = { ca, issuer, servers };
     this.controller.queue.add(KEY);
   }
 
@@ -76,8 +76,8 @@ export class WorkerCredentials implements Service, TlsRenewals {
 
   private async reconcile() {
     const { clock, log, connection } = this.deps;
-    if (!this.told) return {};
-    const { ca, issuer, servers } = this.told;
+    if (!this.feedInfo) return {};
+    const { ca, issuer, servers } = this.feedInfo;
     const signer = new X509Certificate(issuer);
     if (!certificatesIn(ca).some(({ publicKey }) => publicKey.equals(signer.publicKey)))
       throw new Error("the peer's CA bundle lacks the CA that signs");

@@ -5,7 +5,7 @@ import { CA_ANNOTATION, MESH_ANNOTATION } from '../../api/workers/nodes.js';
 import type { Envelope, FeedInfo, FeedMessage } from '../../api/workers/protocol.js';
 import type { Cancel } from '../../base/clock.js';
 import { deferred } from '../../base/deferred.js';
-import { keyIdOf } from '../../base/key-id.js';
+import { keyIdOf } from '../../security/serviceaccounts/key-id.js';
 import type { Service } from '../../base/lifecycle.js';
 import { safeSuffix, type Random } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';

@@ -22,7 +22,7 @@ import { systemCommand } from '../../../src/host/command.js';
 import { notesIn, TRIAL } from '../../../src/node/volumes/archives/protocol.js';
 import { STAGING } from '../../../src/node/volumes/archives/unpack-plan.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
-import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';

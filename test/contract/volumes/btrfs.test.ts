@@ -16,8 +16,8 @@ import { sealCommand } from '../../../src/node/volumes/subvolumes/send-stream.js
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import { VolumeGuard } from '../../../src/node/volumes/replicated/guard.js';
-import { mountWriters, poolWriters } from '../../../src/node/volumes/replicated/writers.js';
+import { WriterGuard } from '../../../src/host/writer-guard.js';
+import { mountWriters, poolWriters } from '../../../src/host/writers.js';
 import { STALL_MS } from '../../../src/node/volumes/subvolumes/pace.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
@@ -562,7 +562,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const place = join(directory, 'csi-volume');
     await mkdir(place);
     execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', place]);
-    const guard = new VolumeGuard(
+    const guard = new WriterGuard(
       {
         command: systemCommand,
         monotonicMs: () => systemClock.monotonicMs(),
@@ -616,7 +616,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const { directory, pool } = await machine();
     await pool.create('data', 50 * MIB);
     await pool.create('other', 50 * MIB);
-    const guard = new VolumeGuard(
+    const guard = new WriterGuard(
       {
         command: systemCommand,
         monotonicMs: () => systemClock.monotonicMs(),

@@ -18,7 +18,7 @@ import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
-import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
 import { VolumeBusyError } from '../../../src/node/volumes/payloads.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../../../src/node/volumes/replicated/replicated-volumes.js';

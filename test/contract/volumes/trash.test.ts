@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemCommand } from '../../../src/host/command.js';
-import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolRecovery } from '../../../src/node/volumes/pool/recovery.js';
-import { VolumeGuard } from '../../../src/node/volumes/replicated/guard.js';
+import { WriterGuard } from '../../../src/host/writer-guard.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash, type Disposal } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
@@ -149,7 +149,7 @@ const run = (program: string, ...args: string[]) => execFileSync(program, args, 
     const [user, bystander, holder] = [await container(path), await container(), await container(pool.mount)];
     const said: string[] = [];
     const none = () => Promise.resolve(undefined);
-    const guard = new VolumeGuard({ ...deps, monotonicMs: () => 0, writersOf: none, subvolumeOf: none }, root);
+    const guard = new WriterGuard({ ...deps, monotonicMs: () => 0, writersOf: none, subvolumeOf: none }, root);
     const recovery = new PoolRecovery(
       {
         ...deps,

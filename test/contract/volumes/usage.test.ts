@@ -10,7 +10,7 @@ import { noMetrics, type Labels, type Metrics } from '../../../src/base/metrics.
 import { EVENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import type { Event, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
-import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { VolumeUsage } from '../../../src/node/volumes/usage.js';
 import { claim, onNode, refersTo } from '../../unit/api/storage/objects.js';

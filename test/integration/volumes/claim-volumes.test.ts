@@ -12,7 +12,7 @@ import { ExclusiveVolumes } from '../../../src/node/volumes/claims/exclusive-vol
 import { objectSource } from '../../../src/node/volumes/object-source.js';
 import { PodVolumes } from '../../../src/node/volumes/pod-volumes.js';
 import { hostPath } from '../../../src/node/volumes/host-path.js';
-import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
 import { claim, podWith, refersTo } from '../../unit/api/storage/objects.js';
 import { harness } from '../../unit/control/controllers/harness.js';
 import { withDevice } from './loop-device.js';

@@ -22,7 +22,7 @@ import { CsiPaths } from '../../../src/node/volumes/csi/csi-paths.js';
 import { CsiVolumes } from '../../../src/node/volumes/csi/csi-volumes.js';
 import { DriverRegistry } from '../../../src/node/volumes/csi/driver-registry.js';
 import { publishDrivers, updatePeriodMsOf } from '../../../src/node/volumes/csi/node-object.js';
-import { unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
 import { objectSource } from '../../../src/node/volumes/object-source.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { systemCommand } from '../../../src/host/command.js';
 import { readFootprint } from '../../../src/installation/observe.js';
 import { applyFsGroup } from '../../../src/node/volumes/claims/ownership.js';
-import { mountsBelow, unmountBelow } from '../../../src/node/volumes/mounts.js';
+import { mountsBelow, unmountBelow } from '../../../src/host/mounts.js';
 import { PodVolumes } from '../../../src/node/volumes/pod-volumes.js';
 import { bindSubPath, openSubPath } from '../../../src/node/volumes/sub-path.js';
 

@@ -4,7 +4,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { PassThrough, type Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { deferred } from '../../../src/base/deferred.js';
-import { ConnectionLimit, dialTcp, TcpForwarder, type TcpForwarderOptions } from '../../../src/host/tcp-forwarder.js';
+import { ConnectionLimit, dialTcp, TcpForwarder, type TcpForwarderOptions } from '../../../src/net/tcp-forwarder.js';
 
 const host = '127.0.0.1';
 const RESET = { code: 'ECONNRESET' };

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { DiskCorrupt, type Disk } from '../../../src/store/disk.js';
-import { crc32c } from '../../../src/store/level/crc32c.js';
+import { crc32c } from '../../../src/base/crc32c.js';
 import { checkFiles, logRecords } from '../../../src/store/level/files.js';
 import { BadSnappy, uncompress } from '../../../src/store/level/snappy.js';
 import { lockStore, viewStore } from '../../../src/store/level/view.js';

@@ -5,8 +5,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { RawData, WebSocket } from 'ws';
-import { ownBytes } from '../../../base/own-bytes.js';
-import { answerPings, webSockets } from '../../../base/web-sockets.js';
+import { ownBytes } from './own-bytes.js';
+import { answerPings, webSockets } from '../../../net/web-sockets.js';
 
 /** Bytes that may wait for the client before whoever sends is asked to wait. */
 const OUTPUT_BUFFER = 256 * 1024;

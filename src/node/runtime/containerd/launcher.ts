@@ -418,13 +418,13 @@ export class Launcher {
     const { stdin = false, tty = false } = container ?? {};
     const folder = this.deps.containers.records.folderOf(id);
     const { maxBytes, maxFiles } = this.settings.log;
-    const told = `${maxBytes}:${maxFiles}:${folder}`;
+    const logSettings = `${maxBytes}:${maxFiles}:${folder}`;
     const [input, output, errors] = ['stdin', 'stdout', 'stderr'].map((name) => join(folder, name)) as [
       string,
       string,
       string,
     ];
-    const toProgram = (how: string) => `binary://${this.logWriter}?${how}=${encodeURIComponent(told)}`;
+    const toProgram = (how: string) => `binary://${this.logWriter}?${how}=${encodeURIComponent(logSettings)}`;
     if (!stdin)
       return { stdout: toProgram(tty ? 'terminal' : 'config'), stderr: tty ? '' : toProgram('config'), terminal: tty };
     if (tty) {
@@ -432,7 +432,7 @@ export class Launcher {
       return { stdin: input, stdout: toProgram('terminal'), terminal: true };
     }
     await makeFifos([input, output, errors]);
-    const writer = spawn(this.logWriter, ['fifos', told], { detached: true, stdio: 'ignore' });
+    const writer = spawn(this.logWriter, ['fifos', logSettings], { detached: true, stdio: 'ignore' });
     await once(writer, 'spawn');
     // The agent comes first, not what it starts.
     if (writer.pid !== undefined) setPriority(writer.pid, 0);

@@ -333,7 +333,7 @@ export class CriRuntime implements R.Runtime {
 
   private async watch(cni: CniPlugin, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.deps;
-    let told = '';
+    let loggedError = '';
     for (let round = 1; !signal.aborted; round++) {
       try {
         const listing = await this.inventory.listing(undefined, signal);
@@ -341,12 +341,12 @@ export class CriRuntime implements R.Runtime {
         if (round % UPKEEP_RELISTS === 0) {
           await this.rotateLogs(listing, signal);
           await cni.ensure();
-          told = '';
+          loggedError = '';
         }
       } catch (error) {
         if (signal.aborted) return;
-        if (errorText(error) !== told) log.warn('failed to watch the CRI runtime', { error: errorText(error) });
-        told = errorText(error);
+        if (errorText(error) !== loggedError) log.warn('failed to watch the CRI runtime', { error: errorText(error) });
+        loggedError = errorText(error);
       }
       await clock.sleep(RELIST_MS, signal).catch(() => undefined);
     }

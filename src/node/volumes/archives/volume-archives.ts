@@ -11,7 +11,7 @@ import type { Bytes } from '../../../host/piped-command.js';
 import { renameForGood } from '../../../base/directories.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { Trash } from '../trash/trash.js';

@@ -14,7 +14,7 @@
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, inUseName, needsAttachment } from '../../../api/storage/attachments.js';
@@ -25,7 +25,7 @@ import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { applyFsGroup } from '../claims/ownership.js';
 import type { ObjectSource } from '../object-source.js';
-import { mountPoints } from '../mounts.js';
+import { mountPoints } from '../../../host/mounts.js';
 import type { ServiceAccountTokens } from '../service-account-tokens.js';
 import type { VolumeUse } from '../pool/volume-pool.js';
 import { callDriver, CsiError, METHODS, NOT_FOUND } from './csi-client.js';

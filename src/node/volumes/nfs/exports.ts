@@ -5,7 +5,7 @@ import { pipeline, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import { exportedVolumes, exportsDirectory } from '../replicated/volume-users.js';
 import { NodeCallError, type Call, type NodeHandlers } from '../../../client/node-calls/calls.js';

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import type { NFSVolumeSource } from '../../../api/types/core-v1.js';
 import { mountArguments, nfsSource, parseMountOptions } from '../mount-arguments.js';
-import { isMountPoint } from '../mounts.js';
+import { isMountPoint } from '../../../host/mounts.js';
 import { VolumeError } from '../volume-error.js';
 
 /** A server that does not answer must not hold the pod's worker for ever. */

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { refusesWrites } from '../../../host/mounts.js';
 import { eraseSubvolume, GOING } from '../trash/erase.js';
 import { enableQuotas, needsRescan } from './btrfs-quotas.js';
 import {
@@ -16,7 +17,6 @@ import {
   emptyDirectories,
   inodesOf,
   PoolError,
-  refusesWrites,
   type VolumePool,
   type VolumeUse,
 } from './volume-pool.js';

@@ -3,13 +3,13 @@ import { chmod, mkdir, rename, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
+import { refusesWrites } from '../../../host/mounts.js';
 import { eraseDirectory, GOING } from '../trash/erase.js';
 import {
   checkVolumeName,
   emptyDirectories,
   inodesOf,
   PoolError,
-  refusesWrites,
   type VolumePool,
   type VolumeUse,
 } from './volume-pool.js';

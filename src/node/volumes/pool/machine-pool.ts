@@ -16,9 +16,9 @@ import { access, mkdir, readdir, readFile, stat, statfs } from 'node:fs/promises
 import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { isMountPoint } from '../mounts.js';
+import { isMountPoint, refusesWrites } from '../../../host/mounts.js';
 import { exportedVolumes } from '../replicated/volume-users.js';
-import { poolWriters } from '../replicated/writers.js';
+import { poolWriters } from '../../../host/writers.js';
 import { eraseDirectory, eraseSubvolume, GOING } from '../trash/erase.js';
 import type { Area, Room, Space } from '../trash/trash-disk.js';
 import { BtrfsPool } from './btrfs-pool.js';
@@ -26,7 +26,7 @@ import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
 import { mountDevice, mountFile } from './pool-disk.js';
 import { deviceAt, mountedVolumes, unmountEverywhere } from './pool-mounts.js';
-import { isVolumeName, PoolError, refusesWrites, type VolumePool, type VolumeUse } from './volume-pool.js';
+import { isVolumeName, PoolError, type VolumePool, type VolumeUse } from './volume-pool.js';
 
 export interface MachinePoolOptions {
   /** The node's data directory. */

@@ -1,7 +1,6 @@
 /** Where a machine keeps the data of volumes: what the rest of the node knows of it. Real ones are beside this file, a simulated one in `testing`. */
 
-import { constants } from 'node:fs';
-import { access, readdir } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export interface VolumeUse {
@@ -14,13 +13,6 @@ export interface VolumeUse {
   /** Nobody can write to it now, whatever their rights. */
   readonly isReadOnly?: boolean;
 }
-
-/** Whether a file system, or a btrfs subvolume, refuses all writes. */
-export const refusesWrites = (path: string): Promise<boolean> =>
-  access(path, constants.W_OK).then(
-    () => false,
-    (error: NodeJS.ErrnoException) => error.code === 'EROFS',
-  );
 
 /** What a file system says of inodes, as statfs(2) does. */
 export function inodesOf({ files, ffree }: { readonly files: number; readonly ffree: number }) {

@@ -2,7 +2,7 @@
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import {
   isRolledBack,
   isUnfenced as hasUnfencedMark,

@@ -2,9 +2,10 @@
 import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
+import { refusesWrites } from '../../../host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
-import { checkVolumeName, refusesWrites } from '../pool/volume-pool.js';
+import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Disposal, Trash } from '../trash/trash.js';
 import { lineageText, parseLineage, withHead, type Lineage } from './lineage.js';
 import type { SnapshotNumber } from './snapshot-number.js';

@@ -19,7 +19,7 @@ import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { Disposal } from '../trash/trash.js';
-import { VolumeGuard } from './guard.js';
+import { WriterGuard } from '../../../host/writer-guard.js';
 import { durationText, shownSeconds } from './lag.js';
 import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
@@ -33,7 +33,7 @@ import { CopyTransport, ONLY, Refused, type Receiver } from './transfer.js';
 import { volumesInUse } from './volume-users.js';
 import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
 import type { WriteLeases } from './write-leases.js';
-import { poolWriters } from './writers.js';
+import { poolWriters } from '../../../host/writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 
@@ -75,7 +75,7 @@ export class ReplicatedVolumes implements Receiver {
   readonly services: readonly Service[];
   readonly leases: WriteLeases;
   private readonly informer: Informer<Lease>;
-  private readonly guard: VolumeGuard;
+  private readonly guard: WriterGuard;
   private readonly disk: PoolReplicaDisk;
   private readonly replica: LocalReplica;
   private readonly transport: CopyTransport;
@@ -95,7 +95,7 @@ export class ReplicatedVolumes implements Receiver {
       const path = isShared(volume) ? undefined : await pool.find(volume);
       return path?.startsWith(pool.mount) ? path : undefined;
     };
-    this.guard = new VolumeGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
+    this.guard = new WriterGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
     const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
@@ -124,12 +124,12 @@ export class ReplicatedVolumes implements Receiver {
     return this.leaseOf(volume) !== undefined && !this.leases.holding().has(volume) && !(await this.disk.isReadOnly());
   }
 
-  /** See {@link VolumeGuard.endedAtMs}. */
+  /** See {@link WriterGuard.endedAtMs}. */
   endedAtMs(volume: string): Promise<number> {
     return this.guard.endedAtMs(volume);
   }
 
-  /** See {@link VolumeGuard.kill}. */
+  /** See {@link WriterGuard.kill}. */
   killUsers(volume: string, mounts: string): Promise<void> {
     return this.guard.kill(volume, mounts);
   }

@@ -9,7 +9,7 @@ import type { Random } from '../../../base/random.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer } from '../../../client/informer.js';
 import { warnClaim } from './claim-events.js';
-import type { VolumeGuard } from './guard.js';
+import type { WriterGuard } from '../../../host/writer-guard.js';
 import type { OnDisk } from './held-lease.js';
 import { LEASE_NAMESPACE } from './lease-plan.js';
 import { LocalReplica } from './local-replica.js';
@@ -26,7 +26,7 @@ export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapsh
   readonly nodes: Informer<Node>;
   readonly volumes: Informer<PersistentVolume>;
   readonly disk: ReplicaDisk;
-  readonly guard: Pick<VolumeGuard, 'hold' | 'ensureDeadline' | 'end' | 'release'>;
+  readonly guard: Pick<WriterGuard, 'hold' | 'ensureDeadline' | 'end' | 'release'>;
   readonly receipts: ReceiptStore;
   readonly instance: MachineInstance;
   /** The names of the registered peers, witnesses included. Undefined on a worker, and until they are known. */

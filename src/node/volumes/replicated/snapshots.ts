@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Sender, Untrusted } from '../subvolumes/receiver.js';
 import { Subvolumes } from '../subvolumes/subvolumes.js';

@@ -4,7 +4,7 @@ import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Informer } from '../../../client/informer.js';
 import { VolumeBusyError } from '../payloads.js';

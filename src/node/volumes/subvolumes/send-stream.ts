@@ -8,6 +8,7 @@
 import { basename } from 'node:path';
 import { Transform } from 'node:stream';
 import { callbackify } from 'node:util';
+import { crc32c } from '../../../base/crc32c.js';
 
 const MAGIC = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
 /** Length, command and checksum. */
@@ -57,17 +58,10 @@ export function pinnedToVolume(listing: string, volume: string): Pins {
   return { own, source: (named) => (ofVolume.has(named.toString('hex')) ? own(named) : undefined) };
 }
 
-const CRC_TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte;
-  for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
-  return crc;
-});
-
 /** Writes a command's checksum: CRC-32C with a seed of 0 and no final inversion, over the command with that field zeroed. */
 export function sealCommand(command: Buffer): void {
   command.writeUInt32LE(0, 6);
-  const crc = command.reduce((sum, byte) => (CRC_TABLE[(sum ^ byte) & 0xff] ?? 0) ^ (sum >>> 8), 0);
-  command.writeUInt32LE(crc >>> 0, 6);
+  command.writeUInt32LE(~crc32c(command, -1) >>> 0, 6);
 }
 
 /** Returns a function that pins the UUIDs in each command of one stream, in place. */

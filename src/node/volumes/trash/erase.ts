@@ -2,8 +2,8 @@
 import { lstat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
-import { KeyedMutex } from '../keyed-mutex.js';
-import { mountsBelow, removeTree } from '../mounts.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { mountsBelow, removeTree } from '../../../host/mounts.js';
 
 /** The prefix of data that is being erased. */
 export const GOING = '.going-';

@@ -9,7 +9,7 @@
 import { rfc3339, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { TrashCause, TrashOrigin, TrashRecord } from '../../../api/storage/trash.js';
-import { KeyedMutex } from '../keyed-mutex.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { isFull, nextPurge, type AreaState, type Entry, type PurgeReason } from './purge-plan.js';
 import type { Area, TrashDisk } from './trash-disk.js';

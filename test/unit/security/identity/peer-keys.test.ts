@@ -11,7 +11,7 @@ import type { KubeObject } from '../../../../src/api/object.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
-import { followRenewals } from '../../../../src/base/tls-renewals.js';
+import { followRenewals } from '../../../../src/net/tls-renewals.js';
 import type { Rotation } from '../../../../src/rotation/record.js';
 import { WitnessSeal } from '../../../../src/cluster/witness/witness-seal.js';
 import { meshKeysOf } from '../../../../src/p2p/libp2p/identity.js';

@@ -14,8 +14,8 @@ import {
   streamIdOf,
   words,
   type Frame,
-} from '../../../../base/spdy/frames.js';
-import { HeaderDecoder, HeaderEncoder } from '../../../../base/spdy/headers.js';
+} from '../../../../net/spdy/frames.js';
+import { HeaderDecoder, HeaderEncoder } from '../../../../net/spdy/headers.js';
 import { SpdyStream } from './stream.js';
 
 /** Open streams of one connection; further ones are refused. A forwarded connection takes two. */

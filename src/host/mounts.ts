@@ -3,7 +3,18 @@
  * before everything is unmounted, and never across the border of a file system.
  */
 import { execFile } from 'node:child_process';
-import { lstat, mkdtemp, readdir, readFile, realpath, rename, rmdir, unlink } from 'node:fs/promises';
+import {
+  access,
+  constants,
+  lstat,
+  mkdtemp,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rmdir,
+  unlink,
+} from 'node:fs/promises';
 import { basename, dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -17,6 +28,13 @@ const readMounts = (): Promise<string> =>
     if (error.code === 'ENOENT') return '';
     throw error;
   });
+
+/** Whether a file system, or a btrfs subvolume, refuses all writes. */
+export const refusesWrites = (path: string): Promise<boolean> =>
+  access(path, constants.W_OK).then(
+    () => false,
+    (error: NodeJS.ErrnoException) => error.code === 'EROFS',
+  );
 
 /** Where something is mounted, in the order of mounting. */
 export async function mountPoints(): Promise<string[]> {

@@ -20,16 +20,16 @@ function makeTable(): Int32Array {
   return table;
 }
 
-/** Of all bytes. */
-export function crc32c(bytes: Uint8Array): number {
+/** `previous` is the checksum of the bytes before these; 0 if there are none. */
+export function crc32c(bytes: Uint8Array, previous = 0): number {
   const table = TABLE;
   const at = (index: number) => table[index] as number;
   const { byteOffset, length } = bytes;
   // Words can only be read where they are aligned.
   const begin = -byteOffset & 3;
-  if (length < begin + STEP) return ~byByte(-1, bytes, 0, length) >>> 0;
+  if (length < begin + STEP) return ~byByte(~previous, bytes, 0, length) >>> 0;
   const words = new Int32Array(bytes.buffer, byteOffset + begin, ((length - begin) >>> 3) << 1);
-  let crc = byByte(-1, bytes, 0, begin);
+  let crc = byByte(~previous, bytes, 0, begin);
   for (let i = 0; i < words.length; i += 2) {
     const one = crc ^ (words[i] as number);
     const two = words[i + 1] as number;
@@ -53,9 +53,3 @@ function byByte(before: number, bytes: Uint8Array, from: number, to: number): nu
   }
   return crc;
 }
-
-/** As LevelDB stores it: rotated and shifted, since a checksum of data that holds checksums is a poor one. */
-export const unmasked = (stored: number): number => {
-  const rotated = (stored - 0xa282ead8) >>> 0;
-  return ((rotated >>> 17) | (rotated << 15)) >>> 0;
-};

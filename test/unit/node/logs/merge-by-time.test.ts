@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
-import { lastOf, MAX_TAIL_CHARS } from '../../../src/base/merge-by-time.js';
+import { lastOf, MAX_TAIL_CHARS } from '../../../../src/node/logs/merge-by-time.js';
 
 const last = (lines: string[], count?: number) => Readable.from(lastOf(Readable.from(lines), count)).toArray();
 

@@ -1,7 +1,7 @@
 /** Keeps a TLS server on the newest certificate and the newest set of CAs. */
 import { X509Certificate } from 'node:crypto';
 import type { Server, TLSSocket } from 'node:tls';
-import type { TlsMaterial, TlsRenewals } from './tls.js';
+import type { TlsMaterial, TlsRenewals } from '../base/tls.js';
 
 const END = '-----END CERTIFICATE-----';
 

@@ -1,22 +1,23 @@
 /**
- * Ends writers of a volume: at once, or when the agent cannot any more because it was killed, is frozen or starved. For that a small shell of
- * its own watches files that the agent leaves, one a volume with a deadline and what its writers are known by. It ends some time after the last
- * one went, and is started anew with the next; a new agent carries on with the files of the old one.
+ * Kills the writers of a subject, which is a volume or an exclusive namespace: at once, or at a deadline even if the
+ * agent is dead, frozen or starved by then.
  *
- * Who writes is told by the kernel (`writers.ts`), so nothing is missed that an engine was about to start. The volume can only be read from then on,
- * until the right to write is renewed: what starts late writes nothing that would be lost, or that another machine does not expect. Of this machine's btrfs
- * that is a property of the subvolume; of others their mounts here are made read-only, which containers inherit, and listed in a file to be undone.
+ * A shell process watches one file for each subject, which holds its deadline and a pattern for its writers. The shell
+ * exits some time after the last file is removed, and starts again with the next. A new agent uses the old one's files.
  *
- * The time of a file `VOLUME.ended` is when that happened last: those containers are not to blame for their end.
+ * The kernel says who writes (`writers.ts`), so a container that an engine was about to start is not missed. A fenced
+ * volume stays read-only until the right to write is renewed. For a btrfs subvolume that is its `ro` property; the
+ * mounts of other volumes are remounted, and listed in a file so that this can be undone.
+ *
+ * The time of the file `SUBJECT.ended` is when writers were last killed. Those containers did not fail by themselves.
  */
 import { spawn } from 'node:child_process';
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
-import { nativeScript } from '../../../host/native.js';
-import { KeyedMutex } from '../keyed-mutex.js';
-import { mountPoints } from '../mounts.js';
-import { checkVolumeName, refusesWrites } from '../pool/volume-pool.js';
+import { runOrThrow, type Command } from './command.js';
+import { nativeScript } from './native.js';
+import { KeyedMutex } from '../base/keyed-mutex.js';
+import { mountPoints, refusesWrites } from './mounts.js';
 
 const guardArguments = (...words: readonly string[]): string[] => [
   '-c',
@@ -25,7 +26,12 @@ const guardArguments = (...words: readonly string[]): string[] => [
   ...words,
 ];
 
-export class VolumeGuard {
+/** The name becomes that of a file. */
+function checkName(subject: string): void {
+  if (!/^[a-z0-9][a-z0-9.-]{0,252}$/.test(subject)) throw new Error(`invalid name ${JSON.stringify(subject)}`);
+}
+
+export class WriterGuard {
   private readonly directory: string;
   /** Taking, renewing and giving back may overlap, and have one file. */
   private readonly turns = new KeyedMutex();
@@ -35,45 +41,45 @@ export class VolumeGuard {
     private readonly deps: {
       readonly command: Command;
       readonly monotonicMs: () => number;
-      /** What the writers of a volume are known by; undefined while nobody can have it. */
-      readonly writersOf: (volume: string) => Promise<string | undefined>;
-      /** The btrfs subvolume that is the volume; undefined for others. */
-      readonly subvolumeOf: (volume: string) => Promise<string | undefined>;
+      /** What the writers of a subject are known by; undefined while nobody can have it. */
+      readonly writersOf: (subject: string) => Promise<string | undefined>;
+      /** The btrfs subvolume that is the subject; undefined for others. */
+      readonly subvolumeOf: (subject: string) => Promise<string | undefined>;
     },
     dataDir: string,
   ) {
     this.directory = join(dataDir, 'volumes', 'guard');
   }
 
-  /** Whoever writes to the volume is killed in `ms`, unless this is called again. `Infinity` removes the deadline. */
-  async hold(volume: string, ms: number): Promise<void> {
-    checkVolumeName(volume);
+  /** Whoever writes to the subject is killed in `ms`, unless this is called again. `Infinity` removes the deadline. */
+  async hold(subject: string, ms: number): Promise<void> {
+    checkName(subject);
     const untilMs = this.deps.monotonicMs() + ms;
-    const noted = await this.turns.take(volume, () => this.noteDeadline(volume, untilMs));
+    const noted = await this.turns.take(subject, () => this.noteDeadline(subject, untilMs));
     if (!noted) return;
     const { writers, subvolume } = noted;
     if (ms !== Infinity) this.start();
-    if (subvolume === undefined) await this.thaw(volume, writers);
+    if (subvolume === undefined) await this.thaw(subject, writers);
     else if (await refusesWrites(subvolume)) await this.freeze(subvolume, false);
   }
 
   /** Sets a deadline only if there is none, and leaves a fenced volume read-only. */
-  async ensureDeadline(volume: string, ms: number): Promise<void> {
+  async ensureDeadline(subject: string, ms: number): Promise<void> {
     const untilMs = this.deps.monotonicMs() + ms;
-    await this.turns.take(volume, async () => {
-      if ((await this.remainingMs(volume)) === undefined) await this.noteDeadline(volume, untilMs);
+    await this.turns.take(subject, async () => {
+      if ((await this.remainingMs(subject)) === undefined) await this.noteDeadline(subject, untilMs);
     });
     this.start();
   }
 
-  private async noteDeadline(volume: string, untilMs: number) {
-    const writers = await this.deps.writersOf(volume);
+  private async noteDeadline(subject: string, untilMs: number) {
+    const writers = await this.deps.writersOf(subject);
     if (writers === undefined) return undefined;
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
     const ms = untilMs - this.deps.monotonicMs();
-    const file = join(this.directory, `${volume}.hold`);
-    const subvolume = await this.deps.subvolumeOf(volume);
+    const file = join(this.directory, `${subject}.hold`);
+    const subvolume = await this.deps.subvolumeOf(subject);
     if (ms === Infinity) return rm(file, { force: true }).then(() => ({ writers, subvolume }));
     await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
     await rename(`${file}.new`, file);
@@ -81,71 +87,71 @@ export class VolumeGuard {
   }
 
   /** Until the deadline that this agent or an earlier one has set; undefined without one. */
-  async remainingMs(volume: string): Promise<number | undefined> {
-    checkVolumeName(volume);
-    const file = join(this.directory, `${volume}.hold`);
+  async remainingMs(subject: string): Promise<number | undefined> {
+    checkName(subject);
+    const file = join(this.directory, `${subject}.hold`);
     const deadline = Number.parseInt(await readFile(file, 'utf8').catch(() => ''), 10);
     const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
     return Number.isNaN(deadline) ? undefined : (deadline - uptime) * 1000;
   }
 
-  async release(volume: string): Promise<void> {
-    checkVolumeName(volume);
-    await this.turns.take(volume, () => rm(join(this.directory, `${volume}.hold`), { force: true }));
-    await rm(this.frozenFile(volume), { force: true });
-    await rm(this.endedFile(volume), { force: true });
+  async release(subject: string): Promise<void> {
+    checkName(subject);
+    await this.turns.take(subject, () => rm(join(this.directory, `${subject}.hold`), { force: true }));
+    await rm(this.frozenFile(subject), { force: true });
+    await rm(this.endedFile(subject), { force: true });
   }
 
-  /** When writers of the volume were last ended here, as the machine's clock says; 0: never. */
-  async endedAtMs(volume: string): Promise<number> {
-    checkVolumeName(volume);
-    const file = await stat(this.endedFile(volume)).catch((error: NodeJS.ErrnoException) => {
+  /** When writers of the subject were last ended here, as the machine's clock says; 0: never. */
+  async endedAtMs(subject: string): Promise<number> {
+    checkName(subject);
+    const file = await stat(this.endedFile(subject)).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;
       throw error;
     });
     return file?.mtimeMs ?? 0;
   }
 
-  /** Resolves when nobody on this machine writes to the volume any more. */
-  async end(volume: string): Promise<void> {
-    await this.noteEnd(volume);
-    const subvolume = await this.deps.subvolumeOf(volume);
+  /** Resolves when nobody on this machine writes to the subject any more. */
+  async end(subject: string): Promise<void> {
+    await this.noteEnd(subject);
+    const subvolume = await this.deps.subvolumeOf(subject);
     const frozen = subvolume === undefined ? Promise.resolve() : this.freeze(subvolume, true);
     // Whether it could be frozen or not, nobody goes on.
     await frozen.catch(() => undefined);
-    const writers = await this.deps.writersOf(volume);
+    const writers = await this.deps.writersOf(subject);
     if (writers !== undefined) {
-      const work = subvolume === undefined ? ['freeze', writers, this.frozenFile(volume)] : ['end', writers];
+      const work = subvolume === undefined ? ['freeze', writers, this.frozenFile(subject)] : ['end', writers];
       await runOrThrow(this.deps.command, '/bin/sh', guardArguments(...work));
     }
     await frozen;
   }
 
-  /** Kills the processes whose mounts match, and leaves the volume itself as it is. */
-  async kill(volume: string, mounts: string): Promise<void> {
-    await this.noteEnd(volume);
+  /** Kills the processes whose mounts match, and leaves the subject itself as it is. */
+  async kill(subject: string, mounts: string): Promise<void> {
+    await this.noteEnd(subject);
     await runOrThrow(this.deps.command, '/bin/sh', guardArguments('end', mounts));
   }
 
-  private async noteEnd(volume: string): Promise<void> {
-    checkVolumeName(volume);
+  private async noteEnd(subject: string): Promise<void> {
+    checkName(subject);
     // Without the note they only start again later: no reason to let them write on.
     await mkdir(this.directory, { recursive: true, mode: 0o700 })
-      .then(() => writeFile(this.endedFile(volume), ''))
+      .then(() => writeFile(this.endedFile(subject), ''))
       .catch(() => undefined);
   }
 
-  private frozenFile(volume: string): string {
-    return join(this.directory, `${volume}.frozen`);
+  private frozenFile(subject: string): string {
+    return join(this.directory, `${subject}.frozen`);
   }
 
-  private endedFile(volume: string): string {
-    return join(this.directory, `${volume}.ended`);
+  private endedFile(subject: string): string {
+    return join(this.directory, `${subject}.ended`);
   }
 
   /** Undoes `freeze` for the mounts of a volume that is not of this machine's btrfs. */
-  private async thaw(volume: string, writers: string): Promise<void> {
-    const file = this.frozenFile(volume);
+  private async thaw(subject: string, writers: string): Promise<void> {
+    const file = this.frozenFile(subject);
     const text = await readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return '';
       throw error;

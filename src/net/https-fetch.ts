@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import type { Clock } from './clock.js';
+import type { Clock } from '../base/clock.js';
 
 export interface FetchInit {
   readonly method?: string;

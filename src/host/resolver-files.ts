@@ -1,5 +1,5 @@
 /** The emitters for hosts(5) and resolv.conf(5). Pure. A value that would not stay one field of its line is left out. */
-import { parseAddress } from './ip-address.js';
+import { parseAddress } from '../base/ip-address.js';
 
 /** Printable ASCII without blanks and comment characters. */
 export const isResolverWord = (text: string): boolean => /^[!-~]+$/.test(text) && !/[#;]/.test(text);
