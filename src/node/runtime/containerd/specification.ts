@@ -4,6 +4,7 @@ import type { CgroupLimits, ContainerConfig, Mount, ProcessUser, SandboxConfig }
 import type { ImageConfig } from './manifests.js';
 import { defaultProfile, readProfile, type SeccompProfile } from './seccomp.js';
 import { idMappings, IDS_PER_POD } from './user-namespaces.js';
+import { MIN_MEMORY_BYTES } from '../memory-limit.js';
 
 /** What a node allows its containers. */
 export interface Host {
@@ -108,8 +109,6 @@ export const NETWORK_SYSCTLS = {
   'net.ipv4.ping_group_range': '0 2147483647',
 };
 const SANDBOX_OOM_SCORE = -998;
-/** Smallest memory limit a container starts with, in bytes. */
-const MIN_MEMORY = 6 * 1024 * 1024;
 
 const capabilityOf = (name: string): string => `CAP_${name.toUpperCase().replace(/^CAP_/, '')}`;
 
@@ -243,7 +242,7 @@ function groupOf({ bySystemd }: Host, id: string, { podCgroup }: Place): string 
 
 /** The same fields when a container is created and when it is updated. */
 export function limitsOf({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits, host: Host): object {
-  const memory = memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY, memoryLimitBytes);
+  const memory = memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY_BYTES, memoryLimitBytes);
   return {
     cpu: { shares: cpuShares, ...(cpuQuotaUs > 0 ? { quota: cpuQuotaUs, period: cpuPeriodUs } : {}) },
     // No swap beyond the limit.

@@ -7,6 +7,7 @@ import { RuntimeError } from '../runtime.js';
 import type { CgroupLimits, Container, ContainerConfig, PodIdentity, SandboxConfig } from '../runtime.js';
 import { GROUPS_POLICY, NAMESPACE_MODE, PROFILE, PROPAGATION } from './api.js';
 import type { Profile } from './profile.js';
+import { MIN_MEMORY_BYTES } from '../memory-limit.js';
 
 export const LABEL = { scope: 'skein.dev/scope', podUid: 'io.kubernetes.pod.uid' } as const;
 export const FACTS_ANNOTATION = 'skein.dev/facts';
@@ -33,8 +34,6 @@ export interface Machine {
 
 export const LOG_FILE = 'log';
 export const SECCOMP_FILE = 'seccomp.json';
-/** Smallest memory limit a container starts with, in bytes. */
-const MIN_MEMORY = 6 * 1024 * 1024;
 
 /** With the labels that `crictl` and CRI-O read. */
 const labelsOf = ({ namespace, name, uid }: PodIdentity, scope: string) => ({
@@ -55,7 +54,7 @@ function namespacesOf({ hostNetwork, hostIpc, hostPid, shareProcessNamespace }: 
 
 export function resourcesOf(limits: CgroupLimits, { host }: Pick<Machine, 'host'>): object {
   const { cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes } = limits;
-  const memory = memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY, memoryLimitBytes);
+  const memory = memoryLimitBytes === 0 || !host.memoryCgroup ? 0 : Math.max(MIN_MEMORY_BYTES, memoryLimitBytes);
   return {
     cpuShares,
     ...(cpuQuotaUs > 0 ? { cpuQuotaUs, cpuPeriodUs } : {}),

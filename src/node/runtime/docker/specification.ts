@@ -12,6 +12,7 @@ import { engineDevices } from './devices.js';
 import type { EngineFeatures } from './features.js';
 import { containerLabels, LABEL, sandboxLabels } from './labels.js';
 import { START_TARGET } from './gated-starts.js';
+import { MIN_MEMORY_BYTES } from '../memory-limit.js';
 
 export interface LogLimits {
   /** Size of one log file before it is rotated, as Docker writes it; the kubelet's default is `10m`. */
@@ -50,8 +51,6 @@ export interface OwnNamespaces {
 export type ContainerPlace = SandboxJoin | OwnNamespaces;
 
 const NO_SECCOMP = 'seccomp=unconfined';
-/** Smallest memory limit that the engine takes, in bytes. */
-const MIN_MEMORY = 6 * 1024 * 1024;
 
 /** The sandbox's own out-of-memory score: the kernel takes everything else first (the kubelet's `PodInfraOOMAdj`). */
 const SANDBOX_OOM_SCORE = -998;
@@ -123,7 +122,7 @@ const podGroupOf = (uid: string, { bySystemd }: EngineFeatures) => ({
 
 /** The same fields when a container is created and when it is updated. */
 export function limitsOf({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits): object {
-  const memory = memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY, memoryLimitBytes);
+  const memory = memoryLimitBytes === 0 ? 0 : Math.max(MIN_MEMORY_BYTES, memoryLimitBytes);
   return {
     CpuShares: cpuShares,
     CpuQuota: cpuQuotaUs,

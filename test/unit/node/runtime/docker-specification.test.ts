@@ -95,8 +95,8 @@ describe('docker specifications of containers', () => {
     return host({ resources })['Memory'];
   };
 
-  it('raise memory limits to the least that the engine takes', () => {
-    assert.deepEqual([limit(0), limit(4 << 20), limit(8 << 20)], [0, 6 << 20, 8 << 20]);
+  it('raise memory limits to the least that a container starts with', () => {
+    assert.deepEqual([limit(0), limit(4 << 20), limit(17 << 20)], [0, 16 << 20, 17 << 20]);
   });
 
   it('hold the namespaces of a pod that has no other container', () => {
