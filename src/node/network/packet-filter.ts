@@ -5,7 +5,7 @@
  * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this machine itself, DNS
  * above all, is delivered (INPUT).
  */
-import { hostNetwork, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
+import { hostNetwork, parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
 import { ipt, iptablesComment, type Iptables } from '../../host/network-languages.js';
 import { PROBE_PORTS, TUNNEL_PREFIX, type NetworkSettings } from './model.js';
 
@@ -18,12 +18,20 @@ interface OwnChain {
   readonly rules: readonly Iptables[];
 }
 
+/** A node on this link: its own address, and that of its gateway in the pod network. */
+export interface Neighbour {
+  readonly address: IpAddress;
+  readonly gateway: IpAddress;
+}
+
 export interface FilterSettings extends Pick<
   NetworkSettings,
   'clusterCidr' | 'bridge' | 'hostPorts' | 'unmasqueradedPorts' | 'agentPorts'
 > {
   /** While there is a VXLAN device: the only addresses that may send to it. */
   readonly vxlan?: { readonly port: number; readonly nodes: readonly IpAddress[] } | undefined;
+  /** While there is a tunnel: the nodes for which this one may relay into it. */
+  readonly neighbours?: readonly Neighbour[] | undefined;
   /** Some route has a lower MTU than the pods. Only then do forwarded packets pass the mangle table. */
   readonly clampsPods?: boolean;
 }
@@ -62,6 +70,22 @@ function vxlanChains(nodes: readonly IpAddress[]): OwnChain[] {
     { table: 'filter', chain: VXLAN_CHAINS[0], rules: [...fromNodes, ipt`-A SKEIN-VXLANIN -j DROP`] },
     { table: 'filter', chain: VXLAN_CHAINS[1], rules: hosts.map((host) => ipt`-A SKEIN-VXLANOUT -d ${host} -j DROP`) },
   ];
+}
+
+/**
+ * What a neighbour sends itself or masquerades has its address on the link, and the other end of a tunnel accepts only addresses of the pod
+ * network. So its relay gives such a connection the source that it would have had in the neighbour's own tunnel.
+ */
+const relayRule = ({ address, gateway }: Neighbour): Iptables =>
+  ipt`-A SKEIN-POSTROUTING -s ${hostNetwork(address)} -o ${ipt.identifier(TUNNEL_PREFIX)}+ -j SNAT --to-source ${gateway}`;
+
+/** Those that have a rule in what `iptables-save` shows. */
+export function neighboursIn(saved: string): Neighbour[] {
+  const rules = saved.matchAll(/^-A SKEIN-POSTROUTING -s ([\d.]+)\/32 -o \S+ -j SNAT --to-source ([\d.]+)$/gm);
+  return [...rules].flatMap(([, from = '', to = '']) => {
+    const [address, gateway] = [parseAddress(from), parseAddress(to)];
+    return address && gateway ? [{ address, gateway }] : [];
+  });
 }
 
 const DNS_PORT = 53;
@@ -115,6 +139,7 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
       chain: 'SKEIN-POSTROUTING',
       hook: 'POSTROUTING',
       rules: [
+        ...(settings.neighbours ?? []).map(relayRule).toSorted(),
         ipt`-A SKEIN-POSTROUTING -d ${clusterCidr} -m comment --comment "pods reach pods without NAT" -j RETURN`,
         ipt`-A SKEIN-POSTROUTING -d ${isIpv6 ? ipt`ff00::/8` : ipt`224.0.0.0/4`} -m comment --comment "no NAT for multicast" -j RETURN`,
         ...(settings.unmasqueradedPorts ?? []).map(

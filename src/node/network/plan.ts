@@ -10,9 +10,9 @@
 import { contains, formatCidr, formatIp, parseCidr, parseIp, type Cidr } from '../../base/ipv4.js';
 import { firstAddress, hostNetwork, parseAddress, requireAddress, requireNetwork } from '../../base/ip-address.js';
 import { iproute, type Iproute } from '../../host/network-languages.js';
-import { gatewayOf } from './cidr.js';
+import { gatewayAddress, gatewayOf } from './cidr.js';
 import { mtusOf, type Mtus } from './mtu.js';
-import { planIptables } from './packet-filter.js';
+import { neighboursIn, planIptables, type Neighbour } from './packet-filter.js';
 import {
   IPV6_MIN_MTU,
   macOf,
@@ -122,12 +122,13 @@ export function planNetwork(
     ? peers.filter(() => behind.length > 0).map(({ address }) => address)
     : [...observed.forwarding.values()].flatMap((address) => parseAddress(address) ?? []);
   const vxlan = senders.length > 0 ? { port: settings.vxlanPort, nodes: senders } : undefined;
+  const neighbours = peers ? neighboursAmong(tunnels.length > 0 ? routed : []) : neighboursIn(observed.iptables);
   const routing = { peers: peers && routed, guarded, devices: self.devices ?? {}, mtus, keptTunnel };
   return {
     ip: steps.ip,
     fdb: steps.fdb,
     owners,
-    iptables: planIptables({ ...settings, vxlan }, formatCidr(own), observed.iptables),
+    iptables: planIptables({ ...settings, vxlan, neighbours }, formatCidr(own), observed.iptables),
     sysctls: planSysctls(settings, [...(behind.length > 0 ? [settings.vxlanDevice] : []), ...tunnels], observed),
     ipv6:
       self.ipv6 && observed.ipv6 && mtus.pod >= IPV6_MIN_MTU
@@ -136,6 +137,11 @@ export function planNetwork(
     unreachable,
   };
 }
+
+const neighboursAmong = (peers: readonly Routed[]): Neighbour[] =>
+  peers
+    .filter(({ route }) => route.carrier === 'direct' && route.relay === undefined)
+    .map(({ address, podCIDR }) => ({ address, gateway: gatewayAddress(podCIDR) }));
 
 /** A string says why there is none. */
 function routeByAddress(settings: NetworkSettings, links: readonly ObservedInterface[], peer: Peer): Route | string {

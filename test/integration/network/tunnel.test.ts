@@ -23,6 +23,24 @@ const tunnelsOf = async (sites: Sites, host: string): Promise<string[]> =>
 const udpTunnelOf = async (sites: Sites, host: string) =>
   (await tunnelsOf(sites, host)).find((name) => name.startsWith('skein-wg'));
 
+describe('a machine whose relay is on its own link', function () {
+  const sites = useSites(this, async () => {
+    await sites.addRouter('home', '198.51.100.2');
+    await sites.addHost('a', 'home', '192.168.1.10');
+    await sites.addHost('b', 'home', '192.168.1.11');
+    await sites.addHost('pub', 'net', '198.51.100.1');
+    await sites.sh('home', 'iptables -A FORWARD -s 192.168.1.11 -o eth0 -p udp -j DROP');
+    for (const name of ['pub', 'a', 'b']) await sites.start(name);
+  });
+
+  it('reaches a pod at another site itself, and is seen there with its own gateway address', async () => {
+    await sites.connected('b', 'pub', 'relay');
+    const [pod] = sites.podAddresses('pub');
+    const seenAs = await sites.sh('b', `curl -sS --noproxy '*' -m 20 http://${pod}:8080/ | cut -d' ' -f2`);
+    assert.equal(seenAs, '::ffff:10.244.2.1\n');
+  });
+});
+
 describe('a public machine and two homes with the same subnet', function () {
   const sites = useSites(this, async () => {
     await sites.addRouter('ra', '198.51.100.2');

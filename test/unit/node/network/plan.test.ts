@@ -68,6 +68,17 @@ describe('the plan of the pod network', () => {
     }
   });
 
+  it("gives what a neighbour relays into a tunnel that neighbour's address in the pod network", () => {
+    const rule = '-A SKEIN-POSTROUTING -s 192.0.2.2/32 -o skein-w+ -j SNAT --to-source 10.244.2.1';
+    const rules = (...args: Parameters<typeof planNetwork>) => planNetwork(...args).iptables.match(/^.*SNAT.*$/gm);
+    const tunneled = { ...self, devices: { wireguard: 'skein-wg-0' } };
+    const peers = [near, { ...far, route: { carrier: 'direct', relay: near } } as const];
+    assert.deepEqual(rules(settings, tunneled, peers, empty), [rule]);
+    assert.equal(rules(settings, self, peers, empty), null);
+    // An agent that does not know the nodes yet keeps the rule.
+    assert.deepEqual(rules(settings, self, undefined, { ...empty, iptables: `*nat\n${rule}\nCOMMIT\n` }), [rule]);
+  });
+
   it('removes routes of nodes that are gone, but none while the nodes are not known', () => {
     const observed = { ...empty, routes: [{ dst: '10.244.9.0/24', gateway: '192.0.2.9', dev: 'eth0' }] };
     const isRemoval = (line: string) => line === 'route del 10.244.9.0/24 proto 83';
