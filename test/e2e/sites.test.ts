@@ -185,11 +185,7 @@ describe('a server and two homes', function () {
     await cluster.agent(1).kill();
     await cluster.agent(1).start();
     await cluster.allReady();
-    // The partitions may still be merging, so an attempt may end without an answer.
-    await eventually('a home writes', WAIT_MS, async () => {
-      const namespace = { metadata: { name: 'after-the-restart' } };
-      return [201, 409].includes((await (await cluster.api(2)).send('POST', '/api/v1/namespaces', namespace)).status);
-    });
+    await cluster.createNamespace('after-the-restart', 2);
     await eventually('the other home has the write', WAIT_MS, async () => {
       return (await (await cluster.api(3)).get('/api/v1/namespaces/after-the-restart')) as Json;
     });
