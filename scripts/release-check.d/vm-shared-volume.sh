@@ -5,12 +5,30 @@
 in_pod() { kubectl exec "$1" -- sh -c "$2"; }
 restarts() { kubectl get pod "$1" -o 'jsonpath={.status.containerStatuses[0].restartCount}'; }
 
+# With only two peers no volume is fenced.
+start_witness() {
+  local home=$run/outside
+  guest 'skein token create --witness' >"$home/witness-token"
+  nsenter --net=/run/netns/skein-vm "$home/program/bin/skein" agent --witness --name witness --address $OUTSIDE --data-dir "$home/witness" \
+    --api-port 6444 --p2p-port 7444 --wireguard-port 7445 --join "@$home/witness-token" </dev/null >>"$run/witness.log" 2>&1 &
+  witness_pid=$!
+  await "three peers (see $run/witness.log)" prints ' 3 of 3 peers' guest 'skein status'
+}
+
+remove_witness() {
+  [ -n "${witness_pid:-}" ] || return 0
+  kill "$witness_pid"
+  wait "$witness_pid"
+  guest 'skein peer remove witness --force'
+}
+
 remove_shared_volume() {
   set +e
   kubectl uncordon outside
   remove shared-client
   remove shared-volume
   await 'the volume to be deleted' prints '^$' kubectl get pv -o 'jsonpath={.items[?(@.spec.storageClassName=="shared")].metadata.name}'
+  remove_witness
   guest 'skein peer remove outside --force'
   remove_outside_agent
 }
@@ -18,6 +36,7 @@ remove_shared_volume() {
 check_shared-volume() {
   trap remove_shared_volume EXIT
   start_outside_agent
+  start_witness
   apply shared-volume
   await "the first pod (see $run/outside.log)" in_pod shared-first 'mkdir -p /data/part && echo first >/data/part/log'
   apply shared-client
@@ -41,8 +60,7 @@ check_shared-volume() {
   await 'a copy' kubectl wait pvc/shared --for=condition=skein.dev/Copied --timeout=1s
   kubectl cordon outside
   kubectl delete pod shared-first
-  # Not that the pod runs again: while it starts a container, the emulated CPU misses the renewals of the volume's Lease.
-  await 'the stale mounts to go' guest '! grep "^127.* nfs4 " /proc/mounts'
-  expect 'the data at the copy' '^first.client.fenced.*restarted$' \
-    guest "cat /var/lib/skein/volumes/btrfs/volumes/$(kubectl get pvc shared -o 'jsonpath={.spec.volumeName}')/part/log"
+  await 'the pod to start at the copy' prints ' btrfs ' in_pod shared-client 'grep " /part " /proc/mounts'
+  expect 'the data' '^first.client.fenced.*restarted$' in_pod shared-client 'cat /part/log'
+  expect 'NFS mounts' '^0$' guest 'grep -c "^127.* nfs4 " /proc/mounts'
 }

@@ -12,6 +12,7 @@
  * The time of the file `SUBJECT.ended` is when writers were last killed. Those containers did not fail by themselves.
  */
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from './command.js';
@@ -30,6 +31,9 @@ const guardArguments = (...words: readonly string[]): string[] => [
 function checkName(subject: string): void {
   if (!/^[a-z0-9][a-z0-9.-]{0,252}$/.test(subject)) throw new Error(`invalid name ${JSON.stringify(subject)}`);
 }
+
+/** The clock of the shell. Reading it never blocks. */
+const uptimeSeconds = (): number => Number.parseFloat(readFileSync('/proc/uptime', 'utf8'));
 
 export class WriterGuard {
   private readonly directory: string;
@@ -72,14 +76,14 @@ export class WriterGuard {
     this.start();
   }
 
+  /** The old deadline approaches meanwhile, and each step waits for a turn of the event loop: there are few. */
   private async noteDeadline(subject: string, untilMs: number) {
-    const writers = await this.deps.writersOf(subject);
+    const [writers, subvolume] = await Promise.all([this.deps.writersOf(subject), this.deps.subvolumeOf(subject)]);
     if (writers === undefined) return undefined;
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
-    const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
+    const uptime = uptimeSeconds();
     const ms = untilMs - this.deps.monotonicMs();
     const file = join(this.directory, `${subject}.hold`);
-    const subvolume = await this.deps.subvolumeOf(subject);
     if (ms === Infinity) return rm(file, { force: true }).then(() => ({ writers, subvolume }));
     await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
     await rename(`${file}.new`, file);
@@ -91,7 +95,7 @@ export class WriterGuard {
     checkName(subject);
     const file = join(this.directory, `${subject}.hold`);
     const deadline = Number.parseInt(await readFile(file, 'utf8').catch(() => ''), 10);
-    const uptime = Number.parseFloat(await readFile('/proc/uptime', 'utf8'));
+    const uptime = uptimeSeconds();
     return Number.isNaN(deadline) ? undefined : (deadline - uptime) * 1000;
   }
 

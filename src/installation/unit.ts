@@ -32,6 +32,8 @@ LimitNOFILE=1048576
 LimitNPROC=infinity
 TasksMax=infinity
 OOMScoreAdjust=-900
+# Niceness counts only within a cgroup. With this weight, a busy container runtime does not delay heartbeats and Leases.
+CPUWeight=1000
 
 [Install]
 WantedBy=multi-user.target
