@@ -181,6 +181,19 @@ describe('the cri runtime', function () {
     assert.ok(output().equals(data));
   });
 
+  it('kills a command whose time runs out while it is being started', async () => {
+    const id = await run('probed');
+    const late = async (abortsAfterMs: number) => {
+      const limit = { signal: AbortSignal.timeout(abortsAfterMs), killOnAbort: true, abortsAfterMs };
+      const { options } = streams({ command: ['tail', '-f', '/dev/null'], ...limit });
+      await assert.rejects(runtime.exec(id, options), { name: 'TimeoutError' });
+    };
+    await Promise.all([5, 10, 20, 40, 80, 160].map(late));
+    await eventually('none is left', WAIT_MS, async () => {
+      return (await runtime.exec(id, streams({ command: ['pidof', 'tail'] }).options)) === 1;
+    });
+  });
+
   it('gives a command a terminal of the size that the client has', async () => {
     const command = ['sh', '-c', 'until [ "$(stty size 2>&1)" = "33 111" ]; do sleep 0.05; done; tty'];
     const resize = Readable.from([{ columns: 111, rows: 33 }]);

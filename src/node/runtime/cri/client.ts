@@ -25,6 +25,9 @@ class CriError extends RuntimeError {
 export const isUnimplemented = (error: unknown): boolean =>
   error instanceof CriError && error.status === STATUS.unimplemented;
 
+export const isPastDeadline = (error: unknown): boolean =>
+  error instanceof CriError && error.status === STATUS.deadline;
+
 /** The call may have had its effect all the same. */
 export const isUnanswered = (error: unknown): boolean =>
   error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE';

@@ -1,8 +1,9 @@
 /** Commands in containers, and attaching to a container's own process. */
+import { once } from 'node:events';
 import { failureCode } from '../containerd/commands.js';
 import type { ExecOptions } from '../runtime.js';
 import { CRI } from './api.js';
-import { isUnanswered, type CriClient } from './client.js';
+import { CALL_TIMEOUT_MS, isPastDeadline, isUnanswered, type CriClient } from './client.js';
 import { remoteCommand, wantedStreams, type Streams } from './remote-command.js';
 import type { ContainerFacts } from './requests.js';
 
@@ -27,22 +28,32 @@ async function execStreaming(client: CriClient, id: string, options: ExecOptions
   return remoteCommand(url, options);
 }
 
-/**
- * The only way to have a command killed. containerd kills it when the call is cancelled; CRI-O needs a timeout beforehand, which is set
- * to come after the caller's own. Neither kills what the command has started, and the output comes at the end.
- */
+/** The only way to have a command killed. What the command has started is not killed, and the output comes at the end. */
 async function execSync(client: CriClient, id: string, options: ExecOptions): Promise<number> {
   const { command, signal, abortsAfterMs } = options;
-  const timeoutSeconds = abortsAfterMs === undefined ? 0 : Math.ceil(abortsAfterMs / 1000) + 1;
-  const request = { id, command, timeoutSeconds };
-  const { stdout, stderr, exitCode } = await client.call(CRI.execSync, request, {
-    code: 'ERR_EXEC',
-    timeoutMs: 0,
-    signal,
-  });
+  const { stdout, stderr, exitCode } = await (abortsAfterMs === undefined
+    ? client.call(CRI.execSync, { id, command, timeoutSeconds: 0 }, { code: 'ERR_EXEC', timeoutMs: 0, signal })
+    : execWithin(client, id, options, abortsAfterMs));
   if (stdout.length > 0) await options.onStdout(stdout);
   if (stderr.length > 0) await options.onStderr(stderr);
   return exitCode;
+}
+
+/**
+ * The runtime enforces the limit, as it does for the kubelet. The call is not cancelled: CRI-O would not kill the command, and containerd
+ * leaves it running for ever if it was still starting it.
+ */
+async function execWithin(client: CriClient, id: string, { command, signal }: ExecOptions, limitMs: number) {
+  signal.throwIfAborted();
+  const request = { id, command, timeoutSeconds: Math.max(1, Math.ceil(limitMs / 1000)) };
+  try {
+    return await client.call(CRI.execSync, request, { code: 'ERR_EXEC', timeoutMs: limitMs + CALL_TIMEOUT_MS });
+  } catch (error) {
+    // The caller's timer began earlier, but on a busy machine this answer may be read first.
+    if (isPastDeadline(error) && !signal.aborted) await once(signal, 'abort');
+    signal.throwIfAborted();
+    throw error;
+  }
 }
 
 /** Whether there is a terminal or an input is the container's decision, whatever the client asks for. */
