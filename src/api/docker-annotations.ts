@@ -7,7 +7,7 @@ export const ALL_PORTS = 'skein.dev/all-ports';
 export const DNS_ALIASES = 'skein.dev/dns-aliases';
 /** On a pod: `USER[:GROUP]` in place of the image's user; unlike `runAsUser` it may be a name. */
 export const IMAGE_USER = 'skein.dev/image-user';
-/** On a pod: volumes that, while empty, get the image's files and owner at their mount path. */
+/** On a pod: volumes that, while empty, get the image's files and owner at their mount path. `NAME:PATH` means one mount. */
 export const FILLED_VOLUMES = 'skein.dev/fill-from-image';
 /** On a pod: projected volumes that are written once, as plain files which the pod may change. */
 export const COPIED_VOLUMES = 'skein.dev/copy-once';

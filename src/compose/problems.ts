@@ -23,7 +23,14 @@ export class ComposeError extends Error {
 
 export const errorAt = (at: Place, text: string): ComposeError => new ComposeError(located(at, text));
 
-export type Warn = (at: Place, text: string) => void;
+export interface Subject {
+  /** The key that it is about, such as `services.web.logging`. The text begins with it. */
+  readonly key?: string;
+  /** Data may be lost, or not be where the user expects it. */
+  readonly isAboutData?: boolean;
+}
+
+export type Warn = (at: Place, text: string, subject?: Subject) => void;
 
 /** A user's value in a message. */
 export const quote = (text: string): string => JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);

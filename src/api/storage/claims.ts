@@ -36,6 +36,9 @@ export const willBeSharedOverNfs = (
   storageClass.parameters?.[NFS] === 'true' &&
   (spec?.accessModes ?? []).some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany');
 
+/** On a claim that was refused for its size: the bytes of the pool that refused it last. */
+export const POOL_BYTES = 'volumes.skein.dev/pool-bytes';
+
 /** Holds a PersistentVolume of {@link SKEIN_DRIVER} until its machine has dealt with the data. */
 export const DATA_FINALIZER = 'volumes.skein.dev/data';
 

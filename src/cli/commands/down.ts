@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { identityOf } from '../../compose/translate/translate.js';
 import { isData } from '../compose/changes.js';
+import { isInspection } from '../compose/inspection.js';
 import { isClaim, isWorkload, ProjectClient } from '../compose/project-client.js';
 import { addProjectOptions, loadProject, namespaceOf, type ProjectFlags } from '../compose/project.js';
 import { addConnectionOptions, connect } from '../connection.js';
@@ -32,6 +33,7 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
   const namespace = namespaceOf(flags, name);
   const client = new ProjectClient((await connect(flags, context)).client, context.clock, name, namespace);
   const objects = await client.objects();
+  for (const pod of (await client.pods()).filter(isInspection)) await client.discard(pod);
   if (objects.length === 0) {
     context.stderr.write(`The namespace ${namespace} has nothing of the project ${printable(name)}.\n`);
     return;

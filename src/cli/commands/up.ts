@@ -2,13 +2,19 @@
 import { Option, type Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
-import type { Service } from '../../api/types/core-v1.js';
 import { systemRandom } from '../../base/random.js';
+import { located, type Warn } from '../../compose/problems.js';
+import { child } from '../../compose/read/tree.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { dataNames } from '../../compose/translate/data-names.js';
+import { recordedImages } from '../../compose/translate/images.js';
 import { objectName } from '../../compose/translate/names.js';
 import { objectsOf, translate, type TranslateOptions, type Translation } from '../../compose/translate/translate.js';
-import { changesText, planChanges, serviceOf, templateOf } from '../compose/changes.js';
+import { Warnings } from '../../compose/warnings.js';
+import { changesText, containersOf, planChanges } from '../compose/changes.js';
+import { heldServices, heldText, withoutHeld } from '../compose/container-data.js';
+import { inspectImages, planInspections } from '../compose/inspection.js';
+import { readMachines, recordHomes } from '../compose/machines.js';
 import { isClaim, isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
 import {
   addProjectOptions,
@@ -16,11 +22,12 @@ import {
   explained,
   loadProject,
   namespaceOf,
+  printWarnings,
   repeated,
-  warningsTo,
   type ProjectFlags,
 } from '../compose/project.js';
 import { Rollout, type RolloutPlan } from '../compose/rollout.js';
+import { summaryOf } from '../compose/summary.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
@@ -34,6 +41,8 @@ interface Flags extends ProjectFlags {
   readonly storageClass: string;
   readonly timeout: string;
   readonly rollback: boolean;
+  readonly pull?: true;
+  readonly discardContainerData?: true;
 }
 
 export function configure(command: Command, context: CliContext): void {
@@ -42,6 +51,8 @@ export function configure(command: Command, context: CliContext): void {
     .option('--profile <name>', 'Enable the services of a profile; repeatable', repeated)
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
+    .option('--pull', 'Pull all images, and update the services whose tags have moved')
+    .option('--discard-container-data', 'Replace containers although they hold data that is in no volume')
     .option('--no-rollback', 'Leave a failed update in place')
     .addOption(
       new Option(
@@ -61,13 +72,16 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const timeoutMs = parseDuration(flags.timeout);
   if (!timeoutMs) throw new UsageError(`--timeout: "${flags.timeout}" is not a duration such as 90s`);
   if (flags.output && flags.dryRun !== 'client') throw new UsageError('--output needs --dry-run=client');
-  const warn = warningsTo(context);
-  const project = loadProject(flags, context, warn);
+  const warnings = new Warnings();
+  const project = loadProject(flags, context, warnings.add);
   const namespace = namespaceOf(flags, project.name);
-  const translated = (options: Partial<TranslateOptions>) =>
-    explained(() => translate(project, diskFiles, { namespace, storageClass: flags.storageClass, ...options }, warn));
+  const common = { namespace, storageClass: flags.storageClass, isDryRun: flags.dryRun !== undefined };
+  // Only the last translation knows enough to warn.
+  const translated = (options: Partial<TranslateOptions>, warn: Warn = () => undefined) =>
+    explained(() => translate(project, diskFiles, { ...common, ...options }, warn));
   if (flags.dryRun === 'client') {
-    const items = [namespaceObject(namespace), ...objectsOf(translated({}))];
+    const items = [namespaceObject(namespace), ...objectsOf(translated({ knownImages: new Map() }, warnings.add))];
+    printWarnings(warnings, context);
     context.stdout.write(
       flags.output === 'json' ? jsonText({ apiVersion: 'v1', kind: 'List', items }) : items.map(yamlText).join('---\n'),
     );
@@ -76,44 +90,65 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
 
   const { client: http } = await connect(flags, context);
   const client = new ProjectClient(http, context.clock, project.name, namespace);
-  const before = await client.objects();
-  const claims = new Set(before.filter(isClaim).map(({ metadata }) => metadata.name ?? ''));
-  const draft = translated({ claims });
+  let state = await stateOf(client);
+  const draft = translated(state);
   const hasNamespace = await client.hasNamespace();
-  const disabled = new Set(Array.from(project.disabled.keys(), objectName));
-  const deployable = (images: ReadonlyMap<string, string>, live: readonly KubeObject[]) =>
-    translated({ claims, images, dataNames: dataNames(live, systemRandom) });
-  if (flags.dryRun) {
-    const translation = deployable(deployedImages(draft, before), before);
-    const changes = await planChanges(client, translation, before, {
-      disabled,
-      scratch: hasNamespace ? namespace : 'default',
-    });
-    context.stdout.write(changesText(changes, before));
-    return;
+  let images = deployedImages(draft, state.existing);
+  let knownImages = recordedImages(state.existing);
+  if (!flags.dryRun) {
+    await checkDevices(client, draft);
+    if (!hasNamespace) await client.createNamespace();
+    const { buildImages } = await import('../compose/images.js');
+    images = await buildImages(draft.builds, http.connection, namespace, context);
+    const wanted = planInspections(
+      translated({ ...state, images }),
+      knownImages,
+      state.machines.pods,
+      flags.pull === true,
+    );
+    if (state.machines.nodes?.length !== 0)
+      knownImages = await inspectImages(client, wanted, knownImages, timeoutMs, context);
+    // Builds and pulls take minutes.
+    state = await stateOf(client);
   }
-
-  await checkDevices(client, draft);
-  if (!hasNamespace) await client.createNamespace();
-  const { buildImages } = await import('../compose/images.js');
-  const images = await buildImages(draft.builds, http.connection, namespace, context);
-  // Builds take minutes.
-  const existing = await client.objects();
-  const translation = deployable(images, existing);
-  const changes = await planChanges(client, translation, existing, { disabled, scratch: namespace });
+  const { existing, machines } = state;
+  const whole = translated(
+    { ...state, images, knownImages, dataNames: dataNames(existing, systemRandom) },
+    warnings.add,
+  );
+  const held = flags.discardContainerData ? [] : heldServices(whole, existing, machines.pods);
+  for (const one of held) {
+    const at = child(child(project.model, 'services'), one.service.name)?.at ?? project.model.at;
+    const key = `services.${one.service.name}`;
+    if (one.isChanged) throw new CliError(printable(located(at, `${key}: ${heldText(one)}`)));
+    warnings.add(at, `${key}: ${heldText(one)}`, { key, isAboutData: true });
+  }
+  printWarnings(warnings, context);
+  const translation = withoutHeld(whole, held);
+  const changes = await planChanges(client, translation, existing, {
+    disabled: new Set([...project.disabled.keys(), ...held.map(({ service }) => service.name)].map(objectName)),
+    scratch: hasNamespace || !flags.dryRun ? namespace : 'default',
+  });
   context.stdout.write(changesText(changes, existing));
+  if (flags.dryRun) return;
+  await recordHomes(client, machines.homes, whole.homes);
   await rollOut(client, { translation, changes, existing, timeoutMs }, flags, context);
   await client.remove(changes.obsolete, timeoutMs);
   context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
-  for (const line of addressesOf(translation, await client.running())) context.stdout.write(`    ${printable(line)}\n`);
+  for (const line of summaryOf(whole, await client.running())) context.stdout.write(`    ${printable(line)}\n`);
+}
+
+async function stateOf(client: ProjectClient) {
+  const [existing, machines] = [await client.objects(), await readMachines(client)];
+  return { existing, machines, claims: existing.filter(isClaim) };
 }
 
 /** A dry run builds nothing, so it assumes that the built images are those that run. */
 function deployedImages({ builds }: Translation, existing: readonly KubeObject[]): Map<string, string> {
   return new Map(
     builds.flatMap(({ service }) => {
-      const workload = existing.find((one) => isWorkload(one) && serviceOf(one) === objectName(service));
-      const image = workload && templateOf(workload)?.spec?.containers[0]?.image;
+      const containers = existing.filter(isWorkload).flatMap(containersOf);
+      const image = containers.find(({ name }) => name === objectName(service))?.image;
       return image?.startsWith(`${CLUSTER_REGISTRY}/`) ? [[service, image]] : [];
     }),
   );
@@ -154,22 +189,4 @@ async function rollOut(
     }
     throw new SilentExit(1);
   }
-}
-
-function addressesOf({ services }: Translation, live: readonly KubeObject[]): string[] {
-  return services.flatMap(({ name, urls }) => {
-    const own = live.filter((one) => one.kind === 'Service' && serviceOf(one) === objectName(name)) as Service[];
-    const ports = own.flatMap(({ spec, status }) => {
-      const ips = [
-        ...(spec?.externalIPs ?? []),
-        ...(status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []),
-      ];
-      if (spec?.type === 'ClusterIP' && ips.length === 0) return [];
-      const where = spec?.type === 'NodePort' ? 'every node' : ips.join(', ') || 'no address yet';
-      return [
-        `${spec?.ports?.map(({ nodePort, port, protocol }) => `${nodePort ?? port}/${protocol}`).join(', ')} at ${where}`,
-      ];
-    });
-    return [...urls, ...ports].map((text) => `${name}: ${text}`);
-  });
 }

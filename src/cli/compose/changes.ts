@@ -2,9 +2,9 @@
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import type { KubeObject } from '../../api/object.js';
-import { parseQuantity } from '../../api/quantity.js';
-import type { ConfigMap, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
-import { SERVICE_LABEL, VERSION_ANNOTATION } from '../../compose/translate/names.js';
+import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
+import { isBlank, requestedBytes } from '../../compose/translate/claims.js';
+import { IMAGES_ANNOTATION, SERVICE_LABEL, VERSION_ANNOTATION } from '../../compose/translate/names.js';
 import { identityOf, objectsOf, type Translation } from '../../compose/translate/translate.js';
 import { CliError } from '../failure.js';
 import { fieldLine, type ShownField } from '../printers/changes.js';
@@ -31,6 +31,11 @@ export const isData = ({ kind }: KubeObject): boolean => kind === 'ConfigMap' ||
 export const serviceOf = ({ metadata }: KubeObject): string => metadata.labels?.[SERVICE_LABEL] ?? '';
 export const templateOf = ({ spec }: KubeObject) => (spec as { template?: PodTemplateSpec } | undefined)?.template;
 
+export function containersOf(workload: KubeObject | undefined): Container[] {
+  const { initContainers = [], containers = [] } = (workload && templateOf(workload)?.spec) ?? {};
+  return [...initContainers, ...containers];
+}
+
 export const hasFailed = ({ kind, status }: KubeObject): boolean =>
   kind === 'Job' &&
   ((status as { conditions?: { type: string; status: string }[] } | undefined)?.conditions ?? []).some(
@@ -48,12 +53,14 @@ function differences(old: unknown, now: unknown, path: string): ShownField[] {
   );
 }
 
-/** A claim's class and access modes cannot change, and it cannot shrink. */
-function keptClaim(wanted: PersistentVolumeClaim, live: PersistentVolumeClaim): PersistentVolumeClaim {
-  const sizeOf = ({ spec }: PersistentVolumeClaim) => parseQuantity(spec?.resources?.requests?.['storage'] ?? 0).value;
-  const { accessModes = [], storageClassName = '' } = live.spec ?? {};
-  const resources = (sizeOf(wanted) > sizeOf(live) ? wanted : live).spec?.resources ?? {};
-  return { ...wanted, spec: { accessModes, storageClassName, resources } };
+/** A claim without a volume cannot be changed, only made again. */
+export function isOutdatedClaim(wanted: KubeObject, live: KubeObject): boolean {
+  const essence = (claim: PersistentVolumeClaim) => [
+    requestedBytes(claim),
+    claim.spec?.storageClassName,
+    claim.spec?.accessModes,
+  ];
+  return isClaim(wanted) && isClaim(live) && isBlank(live) && !sameJson(essence(wanted), essence(live));
 }
 
 /** `scratch` is where new objects are validated: the project's namespace, unless that does not exist yet. */
@@ -75,19 +82,16 @@ export async function planChanges(
         `${identity} exists in the namespace ${client.namespace} and is not part of this project; choose another with -n`,
       );
     }
-    if (!live || hasFailed(live)) {
+    if (!live || hasFailed(live) || isOutdatedClaim(object, live)) {
       await client.validate(object, scratch);
       changed.set(identity, { wanted: object, live, fields: [] });
     } else if (!isData(object) && object.kind !== 'Job') {
-      const wanted = isClaim(object)
-        ? keptClaim(object as PersistentVolumeClaim, live as PersistentVolumeClaim)
-        : object;
       const compared = ({ metadata, spec }: KubeObject) => ({
         metadata: { annotations: metadata.annotations ?? {} },
         spec,
       });
-      const fields = differences(compared(live), compared(await client.apply(wanted, true)), '');
-      if (fields.length > 0) changed.set(identity, { wanted, live, fields });
+      const fields = differences(compared(live), compared(await client.apply(object, true)), '');
+      if (fields.length > 0) changed.set(identity, { wanted: object, live, fields });
     }
   }
   return {
@@ -117,14 +121,19 @@ function contentsOf(workload: KubeObject, objects: ReadonlyMap<string, KubeObjec
   return contents;
 }
 
+export const claimText = ({ spec }: PersistentVolumeClaim): string =>
+  `${spec?.resources?.requests?.['storage']} of the class ${spec?.storageClassName}`;
+
 /** Variables and files are named; their values are not shown. */
 function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, KubeObject>): string[] {
+  if (isClaim(wanted) && fields.length === 0) return [claimText(wanted)];
   if (!live) return [];
   const [old, now] = [contentsOf(live, objects), contentsOf(wanted, objects)];
   const named = [...new Set([...old.keys(), ...now.keys()])]
     .filter((name) => old.get(name) !== now.get(name))
     .map((name) => `${old.has(name) ? (now.has(name) ? '~' : '-') : '+'} ${name}`);
-  const isCovered = ({ path }: ShownField) => path.endsWith(VERSION_ANNOTATION) || /\.(envFrom|projected)/.test(path);
+  const isCovered = ({ path }: ShownField) =>
+    [VERSION_ANNOTATION, IMAGES_ANNOTATION].some((key) => path.endsWith(key)) || /\.(envFrom|projected)/.test(path);
   const others = fields
     .filter((field) => !isCovered(field))
     .map((field) => ({ ...field, path: field.path.replace('spec.template.spec.', '') }));

@@ -33,9 +33,17 @@ export const restartsOf = (pod: Pod): number => statusOf(pod)?.restartCount ?? 0
 const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
 const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;
 
+/** Why a machine refused a pod, or ended it. */
+export function rejectionText({ spec, status }: Pod): string {
+  const text = status?.message ?? 'it failed';
+  if (status?.reason !== 'SysctlForbidden') return text;
+  const names = spec?.securityContext?.sysctls?.map(({ name }) => name).join(',');
+  return `${text}; start the agent of ${spec?.nodeName} with --allowed-unsafe-sysctls ${names}, and those of the other machines that may run it`;
+}
+
 function exitText(pod: Pod | undefined): string {
   const exit = pod && exitOf(pod);
-  if (!exit) return pod?.status?.message ?? 'it failed';
+  if (!exit) return pod ? rejectionText(pod) : 'it failed';
   return exit.reason === 'OOMKilled'
     ? 'it ran out of memory'
     : `it exited with ${exit.exitCode}${exit.message ? `: ${exit.message}` : ''}`;

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.js';
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
-import type { Event, Node, Pod } from '../../api/types/core-v1.js';
+import type { Event, Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../../compose/translate/names.js';
@@ -27,10 +27,10 @@ const KINDS = [
 ];
 
 export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
-export const isClaim = ({ kind }: KubeObject): boolean => kind === 'PersistentVolumeClaim';
+export const isClaim = (object: KubeObject): object is PersistentVolumeClaim => object.kind === 'PersistentVolumeClaim';
 
 function resourceOf({ kind }: KubeObject): resources.ResourceRef {
-  const resource = KINDS.find((one) => one.kind === kind);
+  const resource = [...KINDS, resources.PODS].find((one) => one.kind === kind);
   if (!resource) throw new Error(`a project has no objects of the kind ${kind}`);
   return resource;
 }
@@ -42,7 +42,7 @@ export class ProjectClient {
   constructor(
     private readonly client: HttpClient,
     private readonly clock: Clock,
-    private readonly project: string,
+    readonly project: string,
     readonly namespace: string,
   ) {
     this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
@@ -67,7 +67,7 @@ export class ProjectClient {
 
   /** The objects whose status changes during a rollout. */
   running(): Promise<KubeObject[]> {
-    return this.objects([...WORKLOADS, resources.SERVICES]);
+    return this.objects([...WORKLOADS, resources.SERVICES, resources.PERSISTENTVOLUMECLAIMS]);
   }
 
   pods(): Promise<readonly Pod[]> {
@@ -150,6 +150,26 @@ export class ProjectClient {
       body: JSON.stringify({ ...object, metadata: { ...object.metadata, namespace } }),
     };
     await this.retried(() => this.client.connection.request(request)).catch(unless(isAlreadyExists));
+  }
+
+  /** Undefined for a user who may not create such an object here. */
+  create(object: KubeObject): Promise<KubeObject | undefined> {
+    const created = this.retried(() => this.client.create(resourceOf(object), object));
+    // An earlier try may have been carried out.
+    return created.catch((error: unknown) => (isAlreadyExists(error) ? this.find(object) : unless(isForbidden)(error)));
+  }
+
+  /** Does not wait, and gives a pod no time to stop. False if the object has changed since it was read. */
+  async discard(object: KubeObject, unlessChanged = false): Promise<boolean> {
+    const { name = '', uid = '', resourceVersion = '' } = object.metadata;
+    const options = { preconditions: unlessChanged ? { uid, resourceVersion } : { uid }, gracePeriodSeconds: 0 };
+    try {
+      await this.retried(() => this.client.delete(resourceOf(object), this.namespace, name, options));
+    } catch (error) {
+      if (isConflict(error)) return false;
+      if (!isNotFound(error)) throw error;
+    }
+    return true;
   }
 
   /** Deletes exactly these objects, not later ones of the same name, and waits until they and their pods are gone. */

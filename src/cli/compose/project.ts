@@ -3,9 +3,10 @@ import { closeSync, openSync, readdirSync, readSync, realpathSync, statSync } fr
 import type { Command } from 'commander';
 import { dns1123Label } from '../../api/names.js';
 import type { Files } from '../../compose/files.js';
-import { ComposeError, located, type Warn } from '../../compose/problems.js';
+import { ComposeError, type Warn } from '../../compose/problems.js';
 import { readProject, type Project } from '../../compose/read/project.js';
 import { objectName } from '../../compose/translate/names.js';
+import type { Warnings } from '../../compose/warnings.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
@@ -19,8 +20,6 @@ export interface ProjectFlags extends ConnectionFlags {
   readonly profile?: string[];
   readonly namespace?: string;
 }
-
-const MAX_WARNINGS = 200;
 
 export const repeated = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
 
@@ -64,15 +63,8 @@ export const diskFiles: Files = {
   list: (path) => readdirSync(path),
 };
 
-/** Prints each warning once, also when the project is translated again. */
-export function warningsTo({ stderr }: CliContext): Warn {
-  const said = new Set<string>();
-  return (at, text) => {
-    const line = printable(located(at, text));
-    if (said.has(line) || said.size > MAX_WARNINGS) return;
-    said.add(line);
-    stderr.write(`Warning: ${said.size > MAX_WARNINGS ? 'further warnings are not shown' : line}\n`);
-  };
+export function printWarnings(warnings: Warnings, { stderr }: CliContext): void {
+  for (const line of warnings.lines()) stderr.write(`${printable(line)}\n`);
 }
 
 /** Gives each problem of a project its own line of the error output. */

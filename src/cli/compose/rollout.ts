@@ -6,10 +6,11 @@ import { identityOf, type ServicePlan, type Translation } from '../../compose/tr
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { printable } from '../printers/printable.js';
-import { hasFailed, isData, serviceOf, templateOf, type Changes } from './changes.js';
+import { hasFailed, isData, isOutdatedClaim, serviceOf, templateOf, type Changes } from './changes.js';
+import { ClaimWatch } from './claim-watch.js';
 import { Journal } from './journal.js';
 import { ProgressJudge, restartsOf, type Progress, type Stage } from './progress.js';
-import { isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
+import { isClaim, isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
 
 const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
   service_started: ['started', 'healthy', 'done'],
@@ -63,6 +64,7 @@ const lacksAddress = (object: KubeObject) =>
 
 export class Rollout {
   private readonly journal: Journal;
+  private readonly claims: ClaimWatch;
   private readonly judges = new Map<string, ProgressJudge>();
   private readonly progress = new Map<string, Progress>();
   private readonly finished = new Set<string>();
@@ -75,6 +77,7 @@ export class Rollout {
     private readonly plan: RolloutPlan,
   ) {
     this.journal = new Journal(client, plan.timeoutMs);
+    this.claims = new ClaimWatch(client, context.clock, plan.timeoutMs, (name, text) => this.say(name, text));
   }
 
   /** Throws when a service fails or the time is up. */
@@ -89,7 +92,7 @@ export class Rollout {
     const isEarly = (object: KubeObject) =>
       isData(object) || object.kind === 'NetworkPolicy' || !changes.changed.get(identityOf(object))?.live;
     await this.apply([
-      ...translation.claims,
+      ...translation.claims.map(({ object }) => object),
       ...translation.services.flatMap(({ objects }) => objects.filter(isEarly)),
     ]);
     for (;;) {
@@ -101,6 +104,7 @@ export class Rollout {
         );
       }
       const [objects, pods] = await Promise.all([this.client.running(), this.client.pods()]);
+      await this.claims.check(translation.claims, objects.filter(isClaim));
       for (const service of translation.services) await this.observe(service, objects, pods);
       const areAddressed = await this.checkAddresses(objects);
       const late = translation.services.find(({ name }) => this.progress.get(name)?.stage !== 'done');
@@ -151,6 +155,10 @@ export class Rollout {
     for (const object of objects) {
       const change = this.plan.changes.changed.get(identityOf(object));
       if (!change) continue;
+      if (isClaim(object) && change.live && isOutdatedClaim(object, change.live)) {
+        await this.claims.renew(object);
+        continue;
+      }
       const failedJob = change.live && hasFailed(change.live) ? change.live : undefined;
       if (failedJob) await this.client.remove([failedJob], this.plan.timeoutMs);
       await this.journal.apply(change.wanted, failedJob ? undefined : change.live);

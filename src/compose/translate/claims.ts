@@ -1,59 +1,131 @@
 /** The PersistentVolumeClaims of a project, collected while its services are translated. */
+import { parseQuantity } from '../../api/quantity.js';
+import { ANNOTATION, annotationOf } from '../../api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { ComposeError } from '../problems.js';
 import { sizeText, type Field } from './field.js';
-import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from './names.js';
+import { DIRECTORIES_ANNOTATION, objectName, parseNote, PROJECT_ANNOTATION, PROJECT_LABEL } from './names.js';
 
 export const DEFAULT_STORAGE_CLASS = 'skein-replicated';
+const LOCAL_STORAGE_CLASS = 'skein-local';
 /** Pods that share a ReadWriteOnce volume of these classes are scheduled onto one node, in every release. */
-const KEEPS_PODS_TOGETHER = new Set([DEFAULT_STORAGE_CLASS, 'skein-local']);
+const KEEPS_PODS_TOGETHER = new Set([DEFAULT_STORAGE_CLASS, LOCAL_STORAGE_CLASS]);
 const DEFAULT_BYTES = 10 * 1024 ** 3;
 
 interface Claim {
   /** The volume or directory that it stands for. */
   readonly origin: string;
-  readonly bytes: number;
-  readonly storageClass: string;
+  readonly bytes: number | undefined;
+  readonly storageClass: string | undefined;
   readonly services: Set<string>;
 }
 
+export interface ClaimPlan {
+  readonly object: PersistentVolumeClaim;
+  readonly origin: string;
+  /** The file gives no size, so it may be made smaller to fit. */
+  readonly hasDefaultSize: boolean;
+}
+
+export const requestedBytes = ({ spec }: PersistentVolumeClaim): number =>
+  parseQuantity(spec?.resources?.requests?.['storage'] ?? 0).value;
+
+/** It has no volume and waits for no data, so it can be made again with another size or class. */
+export const isBlank = ({ spec, status }: PersistentVolumeClaim): boolean =>
+  !spec?.volumeName && !spec?.dataSource && !spec?.dataSourceRef && (status?.phase ?? 'Pending') === 'Pending';
+
 export class Claims {
   private readonly claims = new Map<string, Claim>();
+  private readonly directories = new Map<string, Set<string>>();
+  /** Those that earlier runs created. */
+  readonly existing: ReadonlyMap<string, PersistentVolumeClaim>;
 
   constructor(
     private readonly storageClass: string,
-    /** Names of the claims that earlier runs created. */
-    readonly existing: ReadonlySet<string>,
-  ) {}
+    existing: readonly PersistentVolumeClaim[],
+  ) {
+    this.existing = new Map(existing.map((claim) => [claim.metadata.name ?? '', claim]));
+  }
 
   /** `options` is the `x-skein` of the volume or mount. */
-  use(name: string, origin: string, service: string, options: Field): void {
-    const bytes = options.get('size').bytes();
-    const storageClass = options.get('storage_class').text();
+  use(name: string, origin: string, service: string, options?: Field): void {
+    const bytes = options?.get('size').bytes();
+    const storageClass = options?.get('storage_class').text();
     const known = this.claims.get(name);
-    if (known && known.origin !== origin)
-      throw options.error(`${origin} and ${known.origin} would both be the claim ${name}; rename one`);
+    if (known && known.origin !== origin) {
+      const text = `${origin} and ${known.origin} would both be the claim ${name}; rename one`;
+      throw options?.error(text) ?? new ComposeError(text);
+    }
+    const kept = this.kept(name);
+    if (kept && bytes !== undefined && bytes < requestedBytes(kept))
+      options?.get('size').warnOfData(`a volume cannot shrink, so it keeps ${sizeText(requestedBytes(kept))}`);
+    if (kept && storageClass !== undefined && storageClass !== kept.spec?.storageClassName)
+      options
+        ?.get('storage_class')
+        .warnOfData(`a volume cannot change its class, so it keeps ${kept.spec?.storageClassName}`);
     this.claims.set(name, {
       origin,
-      bytes: bytes ?? known?.bytes ?? DEFAULT_BYTES,
-      storageClass: storageClass ?? known?.storageClass ?? this.storageClass,
+      bytes: bytes ?? known?.bytes,
+      storageClass: storageClass ?? known?.storageClass,
       services: (known?.services ?? new Set<string>()).add(service),
     });
   }
 
+  /** The directories below a claim's own that this run or an earlier one has mounted from it. May be added to. */
+  directoriesOf(name: string): Set<string> {
+    const noted = parseNote(this.existing.get(name)?.metadata.annotations?.[DIRECTORIES_ANNOTATION]);
+    const directories = this.directories.get(name) ?? new Set(Array.isArray(noted) ? noted.map(String) : []);
+    this.directories.set(name, directories);
+    return directories;
+  }
+
+  /** Whether it is a claim of the project whose pods must all be on one machine. */
+  keepsTogether(name: string): boolean {
+    return this.claims.has(name) && KEEPS_PODS_TOGETHER.has(this.classOf(name));
+  }
+
+  /** The machine on which its volume was made, and whether it stays there. */
+  placeOf(name: string): { readonly node: string; readonly isFixed: boolean } | undefined {
+    const kept = this.kept(name);
+    const node = kept && annotationOf(kept, ANNOTATION.selectedNode);
+    return node === undefined ? undefined : { node, isFixed: this.classOf(name) === LOCAL_STORAGE_CLASS };
+  }
+
   /** `overlapping` has the services that can have several pods at once. */
-  objects(namespace: string, project: string, overlapping: ReadonlySet<string>): PersistentVolumeClaim[] {
-    const [labels, annotations] = [{ [PROJECT_LABEL]: objectName(project) }, { [PROJECT_ANNOTATION]: project }];
-    const isShared = (services: ReadonlySet<string>) =>
-      services.size > 1 || [...services].some((one) => overlapping.has(one));
-    return Array.from(this.claims, ([name, { bytes, storageClass, services }]) => ({
-      apiVersion: 'v1',
-      kind: 'PersistentVolumeClaim',
-      metadata: { name, namespace, labels, annotations },
-      spec: {
-        accessModes: [isShared(services) && !KEEPS_PODS_TOGETHER.has(storageClass) ? 'ReadWriteMany' : 'ReadWriteOnce'],
-        storageClassName: storageClass,
-        resources: { requests: { storage: sizeText(bytes) } },
-      },
-    }));
+  plans(namespace: string, project: string, overlapping: ReadonlySet<string>): ClaimPlan[] {
+    return Array.from(this.claims, ([name, { origin, bytes, services }]) => {
+      const [kept, storageClassName] = [this.kept(name), this.classOf(name)];
+      const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
+      const mode = isShared && !KEEPS_PODS_TOGETHER.has(storageClassName) ? 'ReadWriteMany' : 'ReadWriteOnce';
+      const storage = sizeText(bytes ?? DEFAULT_BYTES);
+      const grows = !kept || (bytes ?? 0) > requestedBytes(kept);
+      const directories = [...this.directoriesOf(name)].sort();
+      const annotations = {
+        [PROJECT_ANNOTATION]: project,
+        ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
+      };
+      const object: PersistentVolumeClaim = {
+        apiVersion: 'v1',
+        kind: 'PersistentVolumeClaim',
+        metadata: { name, namespace, labels: { [PROJECT_LABEL]: objectName(project) }, annotations },
+        spec: {
+          accessModes: kept?.spec?.accessModes ?? [mode],
+          storageClassName,
+          resources: grows ? { requests: { storage } } : (kept.spec?.resources ?? {}),
+        },
+      };
+      return { object, origin, hasDefaultSize: bytes === undefined };
+    });
+  }
+
+  /** The class and access modes of such a claim cannot change, and it cannot shrink. */
+  private kept(name: string): PersistentVolumeClaim | undefined {
+    const live = this.existing.get(name);
+    return live && !isBlank(live) ? live : undefined;
+  }
+
+  private classOf(name: string): string {
+    const kept = this.kept(name);
+    return kept ? (kept.spec?.storageClassName ?? '') : (this.claims.get(name)?.storageClass ?? this.storageClass);
   }
 }

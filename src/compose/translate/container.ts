@@ -17,15 +17,9 @@ export function addProgram({ service, container, pod }: Draft): void {
   // Kubernetes cannot clear an image's entrypoint, only replace it.
   const isCleared = entrypoint.isSet && first.join('') === '';
   if (isCleared && rest.length === 0) throw entrypoint.error('an empty entrypoint needs a command');
-  const policy = service.get('pull_policy').text();
-  if (policy !== undefined && !['always', 'never', 'missing', 'if_not_present', 'build'].includes(policy)) {
-    service.get('pull_policy').warn('has no effect: the image is pulled when it is missing');
-  }
   Object.assign(
     container,
     present({
-      imagePullPolicy:
-        policy === 'always' ? 'Always' : policy === 'never' && !service.has('build') ? 'Never' : 'IfNotPresent',
       command: isCleared ? rest : first,
       args: isCleared ? undefined : rest,
       workingDir: service.get('working_dir').text(),

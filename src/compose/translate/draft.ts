@@ -1,12 +1,15 @@
 /** What the parts of the translation share: the project, and one service while it is translated. */
 import type { KubeObject } from '../../api/object.js';
-import type { ConfigMap, Container, PodSpec, Secret } from '../../api/types/core-v1.js';
+import type { ConfigMap, Container, NodeSelectorRequirement, PodSpec, Secret } from '../../api/types/core-v1.js';
 import type { Files } from '../files.js';
 import type { Project } from '../read/project.js';
 import type { Claims } from './claims.js';
-import type { Data, DataNames } from './data-names.js';
+import type { Data } from './data-names.js';
 import type { Field } from './field.js';
+import type { KnownImage } from './images.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from './names.js';
+import type { TranslateOptions } from './options.js';
+import type { Run } from './run.js';
 
 export interface Context {
   readonly project: Project;
@@ -14,7 +17,7 @@ export interface Context {
   readonly files: Files;
   readonly namespace: string;
   readonly claims: Claims;
-  readonly dataNames: DataNames | undefined;
+  readonly options: TranslateOptions;
   /** Bytes of project files that may still be put into objects. */
   readonly room: { bytes: number };
 }
@@ -31,12 +34,20 @@ export class Draft {
   isExclusive = false;
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices = new Map<string, string>();
+  image: KnownImage | undefined;
+  /** Paths of the machine that hold its data, each with its mount. */
+  readonly hostPaths = new Map<string, Field>();
+  /** Paths in the container that have a volume although the file names none. */
+  readonly unnamedPaths: string[] = [];
+  /** Its placement constraints. */
+  readonly constraints: NodeSelectorRequirement[] = [];
   private numbered = 0;
 
   constructor(
     readonly key: string,
     readonly service: Field,
     readonly context: Context,
+    readonly run: Run,
   ) {
     this.name = objectName(key);
     this.labels = { [PROJECT_LABEL]: objectName(context.project.name), [SERVICE_LABEL]: this.name };
@@ -61,7 +72,7 @@ export class Draft {
 
   /** Adds a ConfigMap or Secret, and returns its name. */
   addData(kind: 'ConfigMap' | 'Secret', purpose: string, content: Data): string {
-    const { dataNames } = this.context;
+    const { dataNames } = this.context.options;
     const prefix = `${this.name}-${purpose}`;
     const name = dataNames?.(kind, prefix, content) ?? `${prefix}-${++this.numbered}`;
     if (!this.objects.some((one) => one.kind === kind && one.metadata.name === name)) {

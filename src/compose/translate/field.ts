@@ -118,7 +118,11 @@ export class Field {
   }
 
   warn(text: string): void {
-    this.report(this.at, `${this.name}: ${text}`);
+    this.report(this.at, `${this.name}: ${text}`, { key: this.name });
+  }
+
+  warnOfData(text: string): void {
+    this.report(this.at, `${this.name}: ${text}`, { key: this.name, isAboutData: true });
   }
 
   error(text: string): ComposeError {

@@ -8,6 +8,11 @@ export const SERVICE_LABEL = 'compose.skein.dev/service';
 /** On a pod: tells the pods of one template from those of another, whatever the kind of workload. */
 export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 
+/** On a workload: what `up` found out about the images of its services. */
+export const IMAGES_ANNOTATION = 'compose.skein.dev/images';
+/** On a claim: the project directories below its own that are mounted from it, as a JSON list. */
+export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
+
 /** Leaves room for the suffixes of StatefulSets, Jobs and their pods. */
 const MAX_NAME = 42;
 
@@ -23,4 +28,13 @@ export function objectName(name: string): string {
     .join('-');
   const label = /^[a-z]/.test(words) ? words : `x${words}`;
   return label.length <= MAX_NAME ? label : `${label.slice(0, MAX_NAME - 11)}-${shortHash(name)}`;
+}
+
+/** The JSON in an annotation; undefined for anything else. */
+export function parseNote(text: string | undefined): unknown {
+  try {
+    return text === undefined ? undefined : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }

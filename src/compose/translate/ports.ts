@@ -36,8 +36,6 @@ export interface Reach {
   /** Ports that clients outside the project may use. */
   readonly open: readonly Port[];
   readonly urls: readonly string[];
-  /** It declares a port. */
-  readonly isServer: boolean;
 }
 
 /** A Service must have a port; this one (discard) stands in when none is declared. */
@@ -166,6 +164,5 @@ export function addPorts(draft: Draft, aliases: readonly string[]): Reach {
     main: ports.find(({ protocol }) => protocol === 'TCP')?.port,
     open: distinct([...routed, ...published.map(({ target }) => target)]),
     urls: routes.map(({ host, path, isTls }) => `${isTls ? 'https' : 'http'}://${host}${path}`),
-    isServer: ports.length > 0,
   };
 }

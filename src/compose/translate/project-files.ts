@@ -31,8 +31,29 @@ export function readContent({ files, room }: Context, path: string, field: Field
   return content;
 }
 
-/** The files below a directory. Symbolic links are followed as long as they stay inside it. */
-export function readDirectory(context: Context, directory: string, field: Field): ProjectFile[] {
+/** Whether {@link readDirectory} would find a file, or refuse the directory. */
+export function hasFiles({ files }: Context, directory: string): boolean {
+  const root = `${files.stat(directory)?.realPath}/`;
+  let entries = 0;
+  const isFilled = (path: string, depth: number): boolean =>
+    depth > MAX_DEPTH ||
+    files.list(path).some((name) => {
+      if (LEFT_OUT.has(name) || (depth === 0 && name === '.gitignore')) return false;
+      if (++entries > MAX_ENTRIES) return true;
+      const facts = files.stat(posix.join(path, name));
+      if (!facts?.realPath.startsWith(root)) return false;
+      return facts.kind === 'file' || (facts.kind === 'directory' && isFilled(posix.join(path, name), depth + 1));
+    });
+  return isFilled(directory, 0);
+}
+
+/** The files below a directory, except the `skipped` paths. Symbolic links are followed as long as they stay inside it. */
+export function readDirectory(
+  context: Context,
+  directory: string,
+  field: Field,
+  skipped: readonly string[],
+): ProjectFile[] {
   const { files } = context;
   const root = `${files.stat(directory)?.realPath}/`;
   const found: ProjectFile[] = [];
@@ -44,6 +65,7 @@ export function readDirectory(context: Context, directory: string, field: Field)
       if (LEFT_OUT.has(name)) continue;
       if (++entries > MAX_ENTRIES) throw field.error(`${directory} has more than ${MAX_ENTRIES} files; ${TOO_MUCH}`);
       const [path, full] = [posix.join(below, name), posix.join(directory, below, name)];
+      if (skipped.includes(full)) continue;
       const facts = files.stat(full);
       if (!facts?.realPath.startsWith(root) || facts.kind === 'other')
         field.warn(`${path} is left out: it is not a regular file inside the directory`);
@@ -52,7 +74,7 @@ export function readDirectory(context: Context, directory: string, field: Field)
     }
   };
   walk('', 0);
-  return found.every(({ path }) => path === '.gitignore') ? [] : found;
+  return found;
 }
 
 function inChunks(files: readonly ProjectFile[]): ProjectFile[][] {

@@ -3,40 +3,35 @@
  * a warning or an error.
  */
 import type { KubeObject } from '../../api/object.js';
-import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Files } from '../files.js';
 import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
 import type { Project } from '../read/project.js';
 import { child, entriesOf, textAt, type Tree } from '../read/tree.js';
+import { ProjectDirectories } from './binds.js';
 import { buildOf, type Build } from './builds.js';
-import { Claims, DEFAULT_STORAGE_CLASS } from './claims.js';
+import { Claims, DEFAULT_STORAGE_CLASS, type ClaimPlan } from './claims.js';
+import { addConstraints } from './constraints.js';
 import { addEnvironment, addProbes, addProgram } from './container.js';
-import type { DataNames } from './data-names.js';
 import { dependenciesOf, startOrder, type Dependency } from './dependencies.js';
 import { Draft, type Context } from './draft.js';
 import { Field } from './field.js';
+import { addImage, type ImageWish } from './images.js';
 import { reportLeftovers } from './leftovers.js';
 import { addMounts } from './mounts.js';
 import { objectName } from './names.js';
 import { addNames, addPolicies, linkedNames, membershipOf } from './networks.js';
+import type { Home, TranslateOptions } from './options.js';
+import { place } from './placement.js';
 import { addPorts } from './ports.js';
 import { addPrivileges, addResources } from './privileges.js';
 import { MAX_PROJECT_BYTES } from './project-files.js';
+import { runOf } from './run.js';
 import { workloadOf } from './workload.js';
 
 const MAX_SERVICES = 200;
 const MAX_ERRORS = 20;
 
-export interface TranslateOptions {
-  readonly namespace: string;
-  readonly storageClass?: string | undefined;
-  /** Pushed images by the service that builds them. Without one, a service names its image's tag in the cluster's registry. */
-  readonly images?: ReadonlyMap<string, string> | undefined;
-  /** Claims that the project already has in the cluster. */
-  readonly claims?: ReadonlySet<string> | undefined;
-  /** Without it, ConfigMaps and Secrets are numbered, and mutable. */
-  readonly dataNames?: DataNames | undefined;
-}
+export type { TranslateOptions };
 
 export interface ServicePlan {
   /** As in the file. */
@@ -54,33 +49,25 @@ export interface ServicePlan {
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices: ReadonlyMap<string, string>;
   readonly urls: readonly string[];
+  readonly images: readonly ImageWish[];
+  /** Paths in its containers that have a volume although the file names none. */
+  readonly unnamedPaths: readonly string[];
 }
 
 export interface Translation {
-  readonly claims: readonly KubeObject[];
+  readonly claims: readonly ClaimPlan[];
   /** Each after those that it depends on. */
   readonly services: readonly ServicePlan[];
   readonly builds: readonly Build[];
+  readonly homes: readonly Home[];
 }
 
 export const objectsOf = ({ claims, services }: Translation): KubeObject[] => [
-  ...claims,
+  ...claims.map(({ object }) => object),
   ...services.flatMap(({ objects, workload }) => [...objects, workload]),
 ];
 
 export const identityOf = ({ kind, metadata }: KubeObject): string => `${kind?.toLowerCase()}/${metadata.name}`;
-
-/** A service without `build` may name an image that another one builds. */
-function imageOf({ key, service }: Draft, builds: readonly Build[], { images, namespace }: TranslateOptions): string {
-  const image = service.get('image').text();
-  const withTag = (name: string) => (name.lastIndexOf(':') > name.lastIndexOf('/') ? name : `${name}:latest`);
-  const build =
-    builds.find((one) => one.service === key) ?? builds.find(({ tag }) => image && withTag(tag) === withTag(image));
-  if (build)
-    return images?.get(build.service) ?? `${CLUSTER_REGISTRY}/${namespace}/${objectName(build.service)}:latest`;
-  if (!image) throw service.error('it needs image or build');
-  return image;
-}
 
 /** Runs `work` for each service, and reports the first error of each. */
 function forAll<T>(services: readonly [string, Field][], work: (key: string, service: Field) => T): Map<string, T> {
@@ -150,9 +137,9 @@ function skipUnused(root: Field): void {
 
 export function translate(project: Project, files: Files, options: TranslateOptions, warn: Warn): Translation {
   const root = new Field(project.model, [], warn);
-  const { namespace, dataNames } = options;
-  const claims = new Claims(options.storageClass ?? DEFAULT_STORAGE_CLASS, options.claims ?? new Set());
-  const context: Context = { project, root, files, namespace, claims, dataNames, room: { bytes: MAX_PROJECT_BYTES } };
+  const { namespace } = options;
+  const claims = new Claims(options.storageClass ?? DEFAULT_STORAGE_CLASS, options.claims ?? []);
+  const context: Context = { project, root, files, namespace, claims, options, room: { bytes: MAX_PROJECT_BYTES } };
   const services = root.get('services').entries();
   if (services.length + project.disabled.size > MAX_SERVICES)
     throw root.get('services').error(`there are more than ${MAX_SERVICES}`);
@@ -174,20 +161,32 @@ export function translate(project: Project, files: Files, options: TranslateOpti
     (build) => build ?? [],
   );
   const linked = linkedNames(context);
-  const translated = forAll(services, (key, service) => {
+  const directories = new ProjectDirectories(context);
+  forAll(services, (_, service) => {
+    for (const mount of service.get('volumes').items()) directories.note(mount);
+  });
+  const drafted = forAll(services, (key, service) => {
     if (!/^[\w.-]+$/.test(key)) throw service.error('a service name has only letters, digits, ".", "_" and "-"');
-    const draft = new Draft(key, service, context);
+    const isAwaited = awaited.some((one) => one.service === key);
+    const draft = new Draft(key, service, context, runOf(service, isAwaited));
     service.get('profiles').texts();
-    draft.container.image = imageOf(draft, builds, options);
+    const image = addImage(draft, builds);
     const membership = membershipOf(draft);
     draft.isExclusive = draft.pod.hostNetwork === true;
     const aliases = addNames(draft, linked.get(key) ?? []);
     const reach = addPorts(draft, aliases);
-    for (const add of [addProgram, addEnvironment, addPrivileges, addResources, addMounts]) add(draft);
-    const isAwaited = awaited.some((one) => one.service === key);
+    for (const add of [addProgram, addEnvironment, addPrivileges, addResources, addConstraints]) add(draft);
+    addMounts(draft, directories);
     const unhealthySeconds = addProbes(draft, isAwaited ? undefined : reach.main);
-    const workload = workloadOf(draft, { isAwaited, isServer: reach.isServer || unhealthySeconds !== undefined });
-    return { draft, aliases, unhealthySeconds, ...membership, ...reach, ...workload };
+    return { draft, image, aliases, unhealthySeconds, ...membership, ...reach };
+  });
+  const homes = place(
+    Array.from(drafted.values(), ({ draft }) => draft),
+    context,
+  );
+  const translated = forAll(services, (key) => {
+    const one = drafted.get(key);
+    return one && { ...one, ...workloadOf(one.draft) };
   });
   const all = order.flatMap((key) => translated.get(key) ?? []);
   addPolicies(all, context);
@@ -197,8 +196,8 @@ export function translate(project: Project, files: Files, options: TranslateOpti
 
   const overlapping = new Set(all.filter(({ overlaps }) => overlaps).map(({ draft }) => draft.key));
   return {
-    claims: claims.objects(namespace, project.name, overlapping),
-    services: all.map(({ draft, object, mayFinish, mustFinish, unhealthySeconds, urls }) => ({
+    claims: claims.plans(namespace, project.name, overlapping),
+    services: all.map(({ draft, image, object, mayFinish, mustFinish, unhealthySeconds, urls }) => ({
       name: draft.key,
       workload: object,
       objects: draft.objects,
@@ -208,7 +207,10 @@ export function translate(project: Project, files: Files, options: TranslateOpti
       unhealthySeconds,
       devices: draft.devices,
       urls,
+      images: [image],
+      unnamedPaths: draft.unnamedPaths,
     })),
     builds,
+    homes,
   };
 }

@@ -128,7 +128,7 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
         (mount.recursiveReadOnly === 'IfPossible' && context.recursiveReadOnly === true),
       relabel: volume.path.includes(`/${context.pod.metadata.uid}/`),
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
-      ...(isFilled(context.pod, mount.name, volume) ? { fromImage: true } : {}),
+      ...(isFilled(context.pod, mount, volume) ? { fromImage: true } : {}),
     });
   }
   for (const { name, devicePath } of context.start.spec.volumeDevices ?? []) {
@@ -154,9 +154,16 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
  * The agent copies as root and outside the pod's cgroup, so never to a path of the machine or to memory. In a user namespace the image's
  * owners are not those of the volume.
  */
-function isFilled({ metadata, spec }: Pod, name: string, { readOnly, isUnmanaged }: MountedVolume): boolean {
+function isFilled(
+  { metadata, spec }: Pod,
+  { name, mountPath }: VolumeMount,
+  { readOnly, isUnmanaged }: MountedVolume,
+): boolean {
   if (readOnly || isUnmanaged) return false;
-  if (spec?.hostUsers === false || !annotatedList(metadata, FILLED_VOLUMES).includes(name)) return false;
+  const isListed = annotatedList(metadata, FILLED_VOLUMES).some(
+    (item) => item === name || item === `${name}:${mountPath}`,
+  );
+  if (spec?.hostUsers === false || !isListed) return false;
   const volume = spec?.volumes?.find((one) => one.name === name);
   return volume?.emptyDir ? !volume.emptyDir.medium : volume?.persistentVolumeClaim !== undefined;
 }

@@ -3,11 +3,13 @@ import { readFile } from 'node:fs/promises';
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { IMAGE_INSPECTED, imageReportText, INSPECT_IMAGE } from '../../api/image-settings.js';
 import { SECRETS } from '../../api/resource.js';
 import type { EphemeralContainer, Pod, Secret } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { ImageManager, PullPolicy } from '../images/image-manager.js';
+import { publicImageId } from '../images/reference.js';
 import { RuntimeError, type Image, type Runtime, type Sandbox } from '../runtime/runtime.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
@@ -79,6 +81,7 @@ const RETRY = { baseMs: 1_000, maxMs: 30_000 };
 const MOUNT_RETRY = { baseMs: 200, maxMs: 30_000 };
 /** A try to get a volume from another machine waits by itself: whoever waits longer between two is late when it is free. */
 const AWAITED_RETRY = { baseMs: 1_000, maxMs: 1_000 };
+const INSPECTION_RETRY = { baseMs: 3_600_000, maxMs: 3_600_000 };
 /** A pod's first container takes the volumes as they were made for its sandbox, unless that was longer ago, in milliseconds. */
 const VOLUMES_FRESH_MS = 2_000;
 
@@ -164,6 +167,10 @@ export class ContainerStarter {
     const image = await this.image(state, spec, spec.image ?? '', spec.imagePullPolicy);
     const imageVolumes = image && (await this.imageVolumes(state, spec));
     if (!image || !imageVolumes || state.ending.signal.aborted) return;
+    if (state.pod.metadata.annotations?.[INSPECT_IMAGE] === 'true') {
+      const report = imageReportText({ id: publicImageId(image, spec.image ?? ''), settings: image.settings });
+      return this.failed(state, spec.name, IMAGE_INSPECTED, report, INSPECTION_RETRY);
+    }
     let id: string;
     try {
       id = await this.create(state, start, image, imageVolumes);

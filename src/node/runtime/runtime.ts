@@ -7,6 +7,7 @@
  * labels and annotations, so a restarted agent adopts what it finds.
  */
 import type { Duplex, Readable } from 'node:stream';
+import type { ImageSettings } from '../../api/image-settings.js';
 import type { DeviceGrants } from './device-grants.js';
 
 /** Identity of a pod on this node; stored as labels on all of its containers. */
@@ -216,6 +217,8 @@ export interface Image {
   readonly sizeBytes: number;
   /** The image's configured user, may be empty. */
   readonly user: string;
+  /** Absent where the runtime does not tell, and possibly in a list of images. */
+  readonly settings?: ImageSettings | undefined;
   /** `linux/amd64`; absent where the runtime knows none. */
   readonly platform?: string;
   /** Made for other machines than this one. */

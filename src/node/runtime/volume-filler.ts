@@ -18,6 +18,7 @@ import {
   unlink,
   type FileHandle,
 } from 'node:fs/promises';
+import { posix } from 'node:path';
 import { below, withRoomFor } from './copy-limits.js';
 
 /** Present until the copy is whole, so that one that was interrupted is made again. */
@@ -30,16 +31,32 @@ const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
   if (error.code !== code) throw error;
 };
 
-export async function needsFilling(volume: string): Promise<boolean> {
-  if (!(await stat(volume)).isDirectory()) return false;
-  if (await lstat(below(volume, UNFINISHED)).catch(ignoring('ENOENT'))) return true;
-  for await (const { name } of await opendir(volume)) if (name !== 'lost+found') return false;
+/** Where other mounts of a container lie in the one at `path`, relative to it. */
+export const mountPointsIn = (path: string, mounts: readonly { readonly containerPath: string }[]): string[] =>
+  mounts.map(({ containerPath }) => posix.relative(path, containerPath)).filter((one) => !/^(\.\.(\/|$)|$)/.test(one));
+
+/** Directories that only lead to an empty one of the `mountPoints` do not count: a subPath of the volume is made before it is filled. */
+async function isEmpty(directory: FileHandle, mountPoints: readonly string[], isRoot = false): Promise<boolean> {
+  for await (const entry of await opendir(inside(directory, '.'))) {
+    if (isRoot && entry.name === 'lost+found') continue;
+    const prefix = `${entry.name}/`;
+    const further = mountPoints.filter((one) => `${one}/`.startsWith(prefix)).map((one) => one.slice(prefix.length));
+    if (further.length === 0 || !entry.isDirectory()) return false;
+    const child = await open(inside(directory, entry.name), DIRECTORY | constants.O_NOFOLLOW);
+    if (!(await using(child, () => isEmpty(child, further)))) return false;
+  }
   return true;
 }
 
-async function using(handle: FileHandle, work: (handle: FileHandle) => Promise<void>): Promise<void> {
+export async function needsFilling(volume: string, mountPoints: readonly string[] = []): Promise<boolean> {
+  if (!(await stat(volume)).isDirectory()) return false;
+  if (await lstat(below(volume, UNFINISHED)).catch(ignoring('ENOENT'))) return true;
+  return using(await open(volume, DIRECTORY), (directory) => isEmpty(directory, mountPoints, true));
+}
+
+async function using<T>(handle: FileHandle, work: (handle: FileHandle) => Promise<T>): Promise<T> {
   try {
-    await work(handle);
+    return await work(handle);
   } finally {
     await handle.close();
   }
@@ -80,18 +97,18 @@ async function copyEntries(source: Buffer | string, directory: FileHandle): Prom
 const copies = new Map<string, Promise<void>>();
 
 /** Does nothing unless the volume is empty. No container may be able to change `source`. */
-export async function fillVolume(source: string, volume: string): Promise<void> {
+export async function fillVolume(source: string, volume: string, mountPoints: readonly string[] = []): Promise<void> {
   const { dev, ino } = await stat(volume);
   const key = `${dev} ${ino}`;
   // An earlier copy may be from an image that has nothing to give. Its failure is its own caller's.
   while (copies.has(key)) await copies.get(key)?.catch(() => undefined);
-  const copy = fillNow(source, volume).finally(() => copies.delete(key));
+  const copy = fillNow(source, volume, mountPoints).finally(() => copies.delete(key));
   copies.set(key, copy);
   await copy;
 }
 
-async function fillNow(source: string, volume: string): Promise<void> {
-  if (!(await needsFilling(volume))) return;
+async function fillNow(source: string, volume: string, mountPoints: readonly string[]): Promise<void> {
+  if (!(await needsFilling(volume, mountPoints))) return;
   const facts = await stat(source);
   // All that an image without the directory has; the volume stays writable for every user then.
   if (facts.uid === 0 && (facts.mode & 0o7777) === 0o755 && (await readdir(source)).length === 0) return;

@@ -1,9 +1,11 @@
 /** Compose projects on a disk in memory, and the part of a project that is compared with `docker compose config`. */
 import { posix } from 'node:path';
+import { imageSettingsOf } from '../../../src/api/image-settings.js';
 import type { Files } from '../../../src/compose/files.js';
 import { located } from '../../../src/compose/problems.js';
 import { readProject } from '../../../src/compose/read/project.js';
 import { plain } from '../../../src/compose/read/tree.js';
+import type { KnownImage } from '../../../src/compose/translate/images.js';
 import { objectsOf, translate, type TranslateOptions } from '../../../src/compose/translate/translate.js';
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -58,6 +60,15 @@ export function translated(compose: string, others: Sample['files'] = {}, option
   const pod = (name: string) => workload(name).spec.template.spec;
   return { translation, objects, warnings, all, workload, pod, container: (name: string) => pod(name).containers[0] };
 }
+
+/** By service, whose image has the service's name: the section `config` of that image. */
+export const imagesWith = (configs: Readonly<Record<string, object>>): Map<string, KnownImage> =>
+  new Map(
+    Object.entries(configs).map(([name, config]) => [
+      name,
+      { reference: name, isPinned: false, id: `docker.io/library/${name}@sha256:1`, settings: imageSettingsOf(config) },
+    ]),
+  );
 
 const mapValues = (record: Json, change: (value: Json) => unknown) =>
   Object.fromEntries(Object.entries(record ?? {}).map(([key, value]) => [key, change(value)]));

@@ -107,8 +107,8 @@ describe('translating a Compose project', () => {
     const { name } = translated(compose).all('PersistentVolumeClaim')[0].metadata;
     assert.equal(translated(compose, { 'data/a': 'a' }).all('PersistentVolumeClaim').length, 0);
     assert.equal(
-      translated(compose, { 'data/a': 'a' }, { claims: new Set([name]) }).pod('web').volumes[0].persistentVolumeClaim
-        .claimName,
+      translated(compose, { 'data/a': 'a' }, { claims: [{ metadata: { name } }] }).pod('web').volumes[0]
+        .persistentVolumeClaim.claimName,
       name,
     );
   });

@@ -54,11 +54,12 @@ type FilledMount = Pick<Mount, 'hostPath' | 'containerPath'>;
 
 /** Copies the image's files into those volumes of the pod that are empty. */
 export async function fillMounts(mounts: readonly FilledMount[], id: string, pid: number): Promise<void> {
-  const { fillVolume, needsFilling } = await import('../volume-filler.js');
+  const { fillVolume, mountPointsIn, needsFilling } = await import('../volume-filler.js');
   for (const { hostPath, containerPath } of mounts) {
-    if (!(await needsFilling(hostPath))) continue;
+    const mountPoints = mountPointsIn(containerPath, mounts);
+    if (!(await needsFilling(hostPath, mountPoints))) continue;
     const source = await findInRootfs([await rootfsOf(id, pid)], containerPath);
-    if (source?.stats.isDirectory()) await fillVolume(source.path, hostPath);
+    if (source?.stats.isDirectory()) await fillVolume(source.path, hostPath, mountPoints);
   }
 }
 

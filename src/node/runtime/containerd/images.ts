@@ -253,6 +253,7 @@ export class ContainerdImages {
       digests,
       sizeBytes: manifest.layers.reduce((sum, { size }) => sum + size, 0),
       user: config.config?.User ?? '',
+      settings: config.settings,
       platform: `${config.os}/${config.architecture}`,
       foreign: config.os !== this.platform.os || config.architecture !== this.platform.architecture,
     };

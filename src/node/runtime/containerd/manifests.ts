@@ -1,5 +1,6 @@
 /** Indexes, manifests and configurations of images, in the OCI and the Docker format. Whoever built an image wrote them: they are validated when read. */
 import { createHash } from 'node:crypto';
+import { imageSettingsOf, type ImageSettings } from '../../../api/image-settings.js';
 import { isRecord } from '../../../base/is-record.js';
 import { compareText } from '../../../base/text-order.js';
 import { InvalidImageError, MAX_DOCUMENT_BYTES, type Content } from './content.js';
@@ -44,6 +45,7 @@ export interface ImageConfig extends Platform {
     readonly StopSignal?: string;
     readonly Volumes?: Readonly<Record<string, unknown>> | null;
   } | null;
+  readonly settings?: ImageSettings;
   readonly rootfs?: { readonly diff_ids?: readonly string[] };
 }
 
@@ -141,6 +143,7 @@ export function parseConfig(text: Uint8Array): ImageConfig {
       StopSignal: one('StopSignal') || 'SIGTERM',
       Volumes: isRecord(config['Volumes']) ? config['Volumes'] : {},
     },
+    settings: imageSettingsOf(config),
     rootfs: { diff_ids: diffIds },
   };
 }

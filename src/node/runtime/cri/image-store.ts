@@ -4,6 +4,7 @@
  *
  * An image is on disk before the index names it. Blobs that the index does not name are removed while no archive is being read.
  */
+import type { ImageSettings } from '../../../api/image-settings.js';
 import { createHash, randomUUID } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
@@ -21,6 +22,7 @@ export interface StoredImage {
   readonly manifestDigest: string;
   readonly user: string;
   readonly platform: string;
+  readonly settings?: ImageSettings | undefined;
 }
 
 export interface ImageIndex {
@@ -131,10 +133,10 @@ export class ImageStore {
   private async describe(listed: Manifest): Promise<StoredImage> {
     const text = manifestText(listed);
     const manifest = parseManifest(text);
-    const { os, architecture, config } = parseConfig(await this.document(manifest.config.digest));
+    const { os, architecture, config, settings } = parseConfig(await this.document(manifest.config.digest));
     const { digest: manifestDigest } = await this.write([text]);
     const platform = `${os}/${architecture}`;
-    return { id: manifest.config.digest, manifest, manifestDigest, user: config?.User ?? '', platform };
+    return { id: manifest.config.digest, manifest, manifestDigest, user: config?.User ?? '', platform, settings };
   }
 
   private async readIndex(): Promise<ImageIndex> {

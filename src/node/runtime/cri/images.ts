@@ -50,7 +50,8 @@ function imageOf(id: string, pulled: CriImage | undefined, { images, names }: Im
     return { ...common, sizeBytes: pulled?.size ?? 0, user, cannotBeSaved: true };
   }
   const sizeBytes = stored.manifest.layers.reduce((sum, { size }) => sum + size, 0);
-  return { ...common, sizeBytes, user: stored.user, platform: stored.platform, foreign: isForeign(stored) };
+  const { user, platform, settings } = stored;
+  return { ...common, sizeBytes, user, platform, settings, foreign: isForeign(stored) };
 }
 
 export class CriImages {

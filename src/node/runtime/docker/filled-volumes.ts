@@ -1,6 +1,6 @@
 /** Gets an image's files for an empty volume: the engine copies them into an anonymous volume of a container that never starts. */
 import { posix } from 'node:path';
-import { fillVolume, needsFilling } from '../volume-filler.js';
+import { fillVolume, mountPointsIn, needsFilling } from '../volume-filler.js';
 import type { ContainerConfig } from '../runtime.js';
 import { statusOf, type DockerEngine } from './engine.js';
 
@@ -15,7 +15,9 @@ export async function fillVolumes(engine: DockerEngine, config: ContainerConfig)
         if (statusOf(error) !== 404) throw error;
       });
   for (const { fromImage, hostPath, containerPath } of config.mounts) {
-    if (!fromImage || !(await needsFilling(hostPath))) continue;
+    if (!fromImage) continue;
+    const mountPoints = mountPointsIn(containerPath, config.mounts);
+    if (!(await needsFilling(hostPath, mountPoints))) continue;
     // One that a killed agent left.
     await remove();
     const body = {
@@ -29,7 +31,7 @@ export async function fillVolumes(engine: DockerEngine, config: ContainerConfig)
         docker.getContainer(name).inspect(),
       );
       const copy = Mounts.find(({ Destination }) => Destination === posix.resolve(containerPath));
-      if (copy) await fillVolume(copy.Source, hostPath);
+      if (copy) await fillVolume(copy.Source, hostPath, mountPoints);
     } finally {
       await remove();
     }

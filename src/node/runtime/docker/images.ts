@@ -4,6 +4,7 @@
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
+import { imageSettingsOf } from '../../../api/image-settings.js';
 import { RuntimeError, type Image } from '../runtime.js';
 import { jsonLines, type DockerEngine } from './engine.js';
 import { PAUSE_IMAGE, PAUSE_REPOSITORY, PAUSE_TAG, pauseArchive } from './pause-image.js';
@@ -79,6 +80,7 @@ export class DockerImages {
     const pinned = digest !== undefined && (seen.RepoTags ?? []).includes(pinnedTag(digest));
     return {
       ...image,
+      settings: imageSettingsOf(seen.Config),
       ...(pinned ? { digests: [...image.digests, `${splitReference(name).repository}@${digest}`] } : {}),
       foreign: image.platform !== undefined && image.platform !== (await this.ownPlatform()),
     };

@@ -34,6 +34,7 @@ import {
   grantedOf,
   NFS,
   nodesOfVolume,
+  POOL_BYTES,
   isFullyBound,
   requestOf,
   SKEIN_DRIVER,
@@ -51,7 +52,7 @@ import type { VolumeSource } from '../replicated/replicated-volumes.js';
 import { findSource } from '../snapshots/source.js';
 import { originOf } from '../trash/origin.js';
 import type { Disposal } from '../trash/trash.js';
-import { PoolError, type VolumePool } from '../pool/volume-pool.js';
+import { PoolError, PoolTooSmallError, type VolumePool } from '../pool/volume-pool.js';
 
 export interface ProvisionerDeps {
   readonly client: Client;
@@ -201,7 +202,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       if (isAlreadyExists(error)) return;
       const text = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorText(error)}`;
       say(claim, 'Warning', 'ProvisioningFailed', text);
-      if (error instanceof PoolError && error.code === 'ERR_POOL_FULL') return reschedule(claim);
+      if (error instanceof PoolError && error.code === 'ERR_POOL_FULL') return reschedule(claim, error);
       throw error;
     }
     say(claim, 'Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${name}`);
@@ -228,8 +229,9 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   }
 
   /** Another machine may have room: the scheduler chooses again. */
-  async function reschedule(claim: PersistentVolumeClaim): Promise<void> {
+  async function reschedule(claim: PersistentVolumeClaim, error: PoolError): Promise<void> {
     const { [ANNOTATION.selectedNode]: _, ...annotations } = claim.metadata.annotations ?? {};
+    if (error instanceof PoolTooSmallError) annotations[POOL_BYTES] = String(error.poolBytes);
     const metadata = { ...claim.metadata, annotations };
     await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, metadata });
   }

@@ -17,6 +17,7 @@ import {
   emptyDirectories,
   inodesOf,
   PoolError,
+  PoolTooSmallError,
   type VolumePool,
   type VolumeUse,
 } from './volume-pool.js';
@@ -83,7 +84,8 @@ export class BtrfsPool implements VolumePool {
     const { bavail, bsize, blocks } = await statfs(this.root);
     if (bytes <= blocks * bsize && bavail * bsize >= Math.min(bytes, freeBytes)) return;
     const has = `${Math.floor((bavail * bsize) / 2 ** 20)} MiB of ${Math.floor((blocks * bsize) / 2 ** 20)} MiB are free`;
-    throw new PoolError('ERR_POOL_FULL', `not enough free space for ${Math.ceil(bytes / 2 ** 20)} MiB: ${has}`);
+    const text = `not enough free space for ${Math.ceil(bytes / 2 ** 20)} MiB: ${has}`;
+    throw bytes > blocks * bsize ? new PoolTooSmallError(text, blocks * bsize) : new PoolError('ERR_POOL_FULL', text);
   }
 
   async remove(name: string): Promise<void> {

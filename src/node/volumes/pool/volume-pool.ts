@@ -54,6 +54,16 @@ export class PoolError extends Error {
   }
 }
 
+/** A volume that is larger than the whole pool. */
+export class PoolTooSmallError extends PoolError {
+  constructor(
+    message: string,
+    readonly poolBytes: number,
+  ) {
+    super('ERR_POOL_FULL', message);
+  }
+}
+
 /** Names become parts of paths and arguments of programs. */
 export const isVolumeName = (name: string): boolean => /^[a-z0-9][a-z0-9.-]{0,252}$/.test(name);
 

@@ -96,6 +96,21 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
   const resize = (resources: object, more: Partial<Container> = {}) =>
     change({ containers: [container('web', { resources, ...more })] });
 
+  describe("Docker's behaviour by annotation", () => {
+    async function annotated(annotations: Record<string, string>, spec: Partial<PodSpec> = {}): Promise<void> {
+      const metadata = { namespace: 'default', name: 'p', annotations };
+      await client.create<Pod>(PODS, { metadata, spec: { nodeName: 'a', containers: [container('web')], ...spec } });
+      await pass();
+    }
+
+    it('reports an image without running it', async () => {
+      await annotated({ 'skein.dev/inspect-image': 'true' });
+      const { reason, message = '' } = statusOf().state?.waiting ?? {};
+      assert.deepEqual([reason, created], ['ImageInspected', []]);
+      assert.match(JSON.parse(message).id, /sha256:/);
+    });
+  });
+
   describe('resize', () => {
     it('changes the limits of the running container and reports them', async () => {
       await create({ containers: [container('web', { resources: sized('100m') })] });

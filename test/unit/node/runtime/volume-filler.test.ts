@@ -32,6 +32,17 @@ describe('filling a volume from an image', () => {
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
+  it('counts a volume as empty while it has only the empty directories of other mounts', async () => {
+    mkdirSync(at('volume/sub/inner'), { recursive: true });
+    writeFileSync(at('volume/sub/inner/row'), '');
+    await fillVolume(at('image'), at('volume'), ['sub/inner']);
+    rmSync(at('volume/sub/inner/row'));
+    await fill();
+    assert.deepEqual(readdirSync(at('volume')), ['sub']);
+    await fillVolume(at('image'), at('volume'), ['sub/inner']);
+    assert.deepEqual(readdirSync(at('volume/sub')), ['file', 'inner']);
+  });
+
   it('copies files, links and modes', async () => {
     await fill();
     assert.deepEqual(readdirSync(at('volume')), ['link', 'sub']);

@@ -1,0 +1,159 @@
+/**
+ * Pulls a project's new images and reads their configuration before anything is stopped. A pod that never starts does that on each machine
+ * where the service runs, so the namespace's pull secrets and the machines' own images count as they do for the service.
+ */
+import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } from '../../api/image-settings.js';
+import { isReady } from '../../api/readiness.js';
+import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import type { Pod, PodSpec } from '../../api/types/core-v1.js';
+import { safeSuffix, systemRandom } from '../../base/random.js';
+import { present } from '../../compose/translate/draft.js';
+import type { ImageWish, KnownImage } from '../../compose/translate/images.js';
+import { objectName, PROJECT_LABEL } from '../../compose/translate/names.js';
+import type { Translation } from '../../compose/translate/translate.js';
+import type { CliContext } from '../context.js';
+import { CliError } from '../failure.js';
+import { printable } from '../printers/printable.js';
+import { containersOf, serviceOf, templateOf } from './changes.js';
+import { rejectionText } from './progress.js';
+import { POLL_MS, type ProjectClient } from './project-client.js';
+
+/** A pod that an interrupted `up` left behind ends after this, and the next `up` or `down` deletes it. */
+const DEADLINE_SECONDS = 3_600;
+/** For a pod to get a machine. If it gets none, the service will not either, and the rollout says why. */
+const SCHEDULING_MS = 10_000;
+
+export interface Inspection {
+  readonly wish: ImageWish;
+  readonly isPulled: boolean;
+  readonly specs: readonly PodSpec[];
+}
+
+export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations?.[INSPECT_IMAGE] !== undefined;
+
+/** Those of images that are new, or whose tags are to be looked up again. */
+export function planInspections(
+  { services }: Translation,
+  known: ReadonlyMap<string, KnownImage>,
+  pods: readonly Pod[],
+  pullsAll: boolean,
+): Inspection[] {
+  return services.flatMap(({ workload, images }) => {
+    const { spec: pod = { containers: [] } } = templateOf(workload) ?? {};
+    const nodes = new Set(
+      pods.filter((one) => serviceOf(one) === serviceOf(workload) && isReady(one)).map(({ spec }) => spec?.nodeName),
+    );
+    const places =
+      nodes.size > 0
+        ? Array.from(nodes, (nodeName) => ({ nodeName }))
+        : [{ affinity: pod.affinity, nodeSelector: pod.nodeSelector }];
+    return images.flatMap((wish): Inspection[] => {
+      const { service, reference, pull } = wish;
+      const isAsked =
+        pull === 'always' || (pullsAll && pull !== 'never') || reference.startsWith(`${CLUSTER_REGISTRY}/`);
+      const isPulled = isAsked && !reference.includes('@');
+      const before = known.get(service);
+      if (before?.reference === reference && before.settings && !isPulled) return [];
+      const own = containersOf(workload).find(({ name }) => name === objectName(service));
+      const { cpu, memory } = own?.resources?.limits ?? {};
+      const container = {
+        name: 'image',
+        image: reference,
+        imagePullPolicy: isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent',
+        // An earlier kubelet does not know the annotation, and must not run the image's program.
+        command: ['/skein-never-runs'],
+        // For the namespace's Pod Security level and quota.
+        securityContext: own?.securityContext ?? {},
+        resources: { limits: present({ cpu, memory }), requests: { cpu: '0', memory: '0' } },
+      } as const;
+      const specs = places.map((place) => ({
+        containers: [{ ...container, command: [...container.command] }],
+        restartPolicy: 'Never' as const,
+        activeDeadlineSeconds: DEADLINE_SECONDS,
+        automountServiceAccountToken: false,
+        enableServiceLinks: false,
+        ...(present<Partial<Record<keyof PodSpec, unknown>>>({
+          ...place,
+          securityContext: pod.securityContext,
+        }) as Partial<PodSpec>),
+      }));
+      return [{ wish, isPulled, specs }];
+    });
+  });
+}
+
+export type Outcome =
+  | { readonly type: 'waiting' | 'unscheduled' | 'unknown' }
+  | { readonly type: 'failed'; readonly text: string }
+  | { readonly type: 'read'; readonly report: ImageReport };
+
+export function outcomeOf(pod: Pod): Outcome {
+  const { phase, containerStatuses: [status] = [] } = pod.status ?? {};
+  const { reason = '', message = '' } = status?.state?.waiting ?? {};
+  const report = reason === IMAGE_INSPECTED ? parseImageReport(message) : undefined;
+  if (report) return { type: 'read', report };
+  if (/^(ErrImage|ImagePull|InvalidImageName)/.test(reason)) return { type: 'failed', text: `${reason}: ${message}` };
+  if (phase === 'Failed' && !status) return { type: 'failed', text: rejectionText(pod) };
+  const wasRun = status?.state?.running ?? status?.state?.terminated;
+  if (wasRun || /^(ImageInspected|CreateContainer|RunContainer)/.test(reason)) return { type: 'unknown' };
+  return { type: pod.spec?.nodeName ? 'waiting' : 'unscheduled' };
+}
+
+/** An image that has not changed keeps its record, and so its pods. */
+export function knownAfter(
+  { wish, isPulled }: Inspection,
+  report: ImageReport,
+  before: KnownImage | undefined,
+): KnownImage {
+  const { reference } = wish;
+  const isSame = before?.reference === reference && before.id === report.id;
+  const isPinned = isSame ? before.isPinned : isPulled && report.id.includes('@');
+  return { reference, isPinned, id: report.id, settings: report.settings ?? before?.settings };
+}
+
+/** Resolves with what is known of the images then. Throws if one cannot be pulled. */
+export async function inspectImages(
+  client: ProjectClient,
+  inspections: readonly Inspection[],
+  before: ReadonlyMap<string, KnownImage>,
+  timeoutMs: number,
+  { clock, stdout }: CliContext,
+): Promise<Map<string, KnownImage>> {
+  const known = new Map(before);
+  const waiting = new Map<string, Inspection>();
+  for (const pod of (await client.pods()).filter(isInspection)) await client.discard(pod);
+  try {
+    for (const inspection of inspections) {
+      const { service, reference } = inspection.wish;
+      stdout.write(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
+      for (const spec of inspection.specs) {
+        const name = `${objectName(service)}-pull-${safeSuffix(systemRandom, 5)}`;
+        const labels = { [PROJECT_LABEL]: objectName(client.project) };
+        const metadata = { name, namespace: client.namespace, labels, annotations: { [INSPECT_IMAGE]: 'true' } };
+        if (await client.create({ apiVersion: 'v1', kind: 'Pod', metadata, spec })) waiting.set(name, inspection);
+      }
+    }
+    for (const startMs = clock.monotonicMs(); waiting.size > 0; await clock.sleep(POLL_MS)) {
+      const pods = await client.pods();
+      const elapsedMs = clock.monotonicMs() - startMs;
+      for (const [name, inspection] of waiting) {
+        const { service, reference } = inspection.wish;
+        const pod = pods.find(({ metadata }) => metadata.name === name);
+        const outcome: Outcome = pod
+          ? outcomeOf(pod)
+          : { type: 'failed', text: `the pod ${name} was deleted by somebody else` };
+        const isPending = outcome.type === 'waiting' || (outcome.type === 'unscheduled' && elapsedMs < SCHEDULING_MS);
+        if (isPending && elapsedMs <= timeoutMs) continue;
+        if (isPending || outcome.type === 'failed') {
+          const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
+          throw new CliError(`${service}: ${printable(text)}\nNothing was changed.`);
+        }
+        if (outcome.type === 'read') known.set(service, knownAfter(inspection, outcome.report, before.get(service)));
+        waiting.delete(name);
+      }
+    }
+  } finally {
+    for (const pod of (await client.pods()).filter(isInspection)) await client.discard(pod);
+  }
+  return known;
+}

@@ -1,0 +1,48 @@
+/** The machines that a project's services may be tied to, and the record of those ties. `down` leaves the record, as it leaves the data. */
+import { networkInterfaces } from 'node:os';
+import { isReady } from '../../api/readiness.js';
+import type { ConfigMap, Node } from '../../api/types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
+import { sameJson } from '../../base/same-json.js';
+import { compareText } from '../../base/text-order.js';
+import { objectName, parseNote } from '../../compose/translate/names.js';
+import type { Home, Machines } from '../../compose/translate/options.js';
+import type { ProjectClient } from './project-client.js';
+
+const MAX_HOMES = 400;
+
+const recordOf = ({ project, namespace }: ProjectClient): ConfigMap => ({
+  apiVersion: 'v1',
+  kind: 'ConfigMap',
+  metadata: { name: `${objectName(project)}.machines`, namespace },
+});
+
+const isTexts = (value: unknown) => Array.isArray(value) && value.every((one) => typeof one === 'string');
+const isHome = (value: unknown): value is Home =>
+  isRecord(value) && typeof value['service'] === 'string' && isTexts(value['paths']) && isTexts(value['nodes']);
+
+/** Usable nodes first. Among them this machine, whose paths and ports the file means; then the oldest. */
+export function byPreference(nodes: readonly Node[], ownAddresses: readonly string[]): Node[] {
+  const rankOf = (node: Node) => {
+    const isTainted = node.spec?.taints?.some(({ effect }) => effect !== 'PreferNoSchedule');
+    const isUsable = isReady(node) && !node.spec?.unschedulable && !isTainted;
+    const isOwn = node.status?.addresses?.some(({ address }) => ownAddresses.includes(address));
+    return `${isUsable ? 0 : 1} ${isOwn ? 0 : 1} ${node.metadata.creationTimestamp} ${node.metadata.name}`;
+  };
+  return nodes.toSorted((a, b) => compareText(rankOf(a), rankOf(b)));
+}
+
+export async function readMachines(client: ProjectClient): Promise<Machines> {
+  const [nodes, pods, record] = await Promise.all([client.nodes(), client.pods(), client.find(recordOf(client))]);
+  const homes = parseNote((record as ConfigMap | undefined)?.data?.['homes']);
+  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+  return { nodes: nodes && byPreference(nodes, own), pods, homes: Array.isArray(homes) ? homes.filter(isHome) : [] };
+}
+
+/** Services that are gone stay in the record: their paths may come back under another name. */
+export async function recordHomes(client: ProjectClient, before: readonly Home[], now: readonly Home[]): Promise<void> {
+  const others = before.filter(({ service }) => now.every((one) => one.service !== service));
+  const homes = [...now, ...others].slice(0, MAX_HOMES);
+  if (!sameJson(homes, before))
+    await client.apply({ ...recordOf(client), data: { homes: JSON.stringify(homes) } } as ConfigMap);
+}

@@ -1,0 +1,190 @@
+/**
+ * Bind mounts. A path outside the project is one of the machine. Project files are copied, and a project directory without files becomes a
+ * volume. Directories that contain each other do so in the containers too.
+ */
+import { posix } from 'node:path';
+import { COPIED_VOLUMES } from '../../api/docker-annotations.js';
+import { RELATIVE } from '../read/long-forms.js';
+import { attach, isMounted, pathBelow, type Placement } from './attach.js';
+import { present, type Context, type Draft } from './draft.js';
+import type { Field } from './field.js';
+import { objectName, shortHash } from './names.js';
+import { hasFiles, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
+
+/** Every machine has these, and they hold nobody's data. */
+const SYSTEM_PATH =
+  /^\/(etc\/(localtime|timezone)$|(proc|sys|dev|lib\/modules|usr\/share\/zoneinfo)(\/|$))|\/docker\.sock$/;
+
+export function noteHostPath(draft: Draft, path: string, mount: Field): void {
+  if (!SYSTEM_PATH.test(path)) draft.hostPaths.set(posix.resolve(path), mount);
+}
+
+function hostMount(draft: Draft, mount: Field, path: string, placement: Placement): void {
+  const propagation = mount.get('bind').get('propagation').text()?.replace(/^r/, '');
+  const mountPropagation =
+    propagation === 'shared' ? 'Bidirectional' : propagation === 'slave' ? 'HostToContainer' : undefined;
+  noteHostPath(draft, path, mount);
+  attach(draft, { hostPath: { path } }, { ...placement, ...present({ mountPropagation }) });
+}
+
+const isOutside = ({ project }: Context, mount: Field) =>
+  !mount.get(RELATIVE).flag() &&
+  `${posix.relative(project.directory, mount.get('source').required())}/`.startsWith('../');
+
+/** The volume that has a project directory. */
+interface Location {
+  /** The directory that the claim stands for. */
+  readonly root: string;
+  readonly claimName: string;
+  readonly subPath?: string;
+}
+
+export class ProjectDirectories {
+  /** The project paths that services mount, each with whether a mount asks for a volume. */
+  private readonly mounted = new Map<string, boolean>();
+  private readonly locations = new Map<string, Location | undefined>();
+
+  constructor(private readonly context: Context) {}
+
+  /** For the mounts of all services, before any is translated. */
+  note(mount: Field): void {
+    if (mount.get('type').text() !== 'bind' || isOutside(this.context, mount)) return;
+    const path = mount.get('source').required();
+    this.mounted.set(path, this.mounted.get(path) === true || mount.get('x-skein').isSet);
+  }
+
+  shown(path: string): string {
+    return `./${posix.relative(this.context.project.directory, path)}`;
+  }
+
+  /** Undefined for what is copied. */
+  locate(path: string): Location | undefined {
+    if (!this.locations.has(path)) this.locations.set(path, this.find(path));
+    return this.locations.get(path);
+  }
+
+  /** The mounted directories inside `path` that have a claim of their own. */
+  volumesBelow(path: string): Location[] {
+    const inside = [...this.mounted.keys()].filter((other) => pathBelow(path, other) !== undefined).sort();
+    return inside.flatMap((other) => this.locate(other) ?? []).filter(({ root, subPath }) => !subPath && root !== path);
+  }
+
+  /** The nearest volume around `path`, whether it is mounted now or was before. */
+  around(path: string): Required<Location> | undefined {
+    const parent = posix.dirname(path);
+    if (parent === path) return undefined;
+    const isKnown = this.mounted.has(parent) || this.context.claims.existing.has(this.own(parent).claimName);
+    const outer = (isKnown ? this.locate(parent) : undefined) ?? this.around(parent);
+    return outer && { ...outer, subPath: posix.relative(outer.root, path) };
+  }
+
+  private own(root: string): Location {
+    const relative = posix.relative(this.context.project.directory, root);
+    return { root, claimName: `${objectName(relative).slice(0, 31)}-${shortHash(relative)}` };
+  }
+
+  /** Once a directory is in a volume it stays in that one: files or mounts that appear later must not replace its data. */
+  private find(path: string): Location | undefined {
+    const { claims, files } = this.context;
+    const [own, outer] = [this.own(path), this.around(path)];
+    if (claims.existing.has(own.claimName)) return own;
+    for (let inner = outer; inner; inner = this.around(inner.root)) {
+      const subPath = posix.relative(inner.root, path);
+      if (claims.directoriesOf(inner.claimName).has(subPath)) return { ...inner, subPath };
+    }
+    if (this.mounted.get(path)) return own;
+    const kind = files.stat(path)?.kind;
+    if (kind !== undefined && (kind !== 'directory' || hasFiles(this.context, path))) return undefined;
+    return outer ?? own;
+  }
+}
+
+const isPrivate = ({ path, mode }: ProjectFile) => (mode & 0o004) === 0 || /(^|\/)\.env|\.(env|key|pem)$/.test(path);
+
+function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories, placement: Placement): void {
+  const { context } = draft;
+  const path = mount.get('source').required();
+  const facts = context.files.stat(path);
+  const isFile = facts !== undefined && facts.kind !== 'directory';
+  const name = posix.basename(path);
+  const inner = directories.volumesBelow(path).map(({ root }) => root);
+  // A runtime cannot make a mount point in a read-only volume.
+  const mountPoints = inner.map((root) => ({
+    path: `${posix.relative(path, root)}/.keep`,
+    content: Buffer.alloc(0),
+    mode: 0o644,
+  }));
+  const files = isFile
+    ? [{ path: name, content: readContent(context, path, mount), mode: facts.mode }]
+    : [...readDirectory(context, path, mount, inner), ...mountPoints];
+  const shown = directories.shown(path);
+  if (!placement.readOnly) {
+    mount.warnOfData(
+      `each pod gets a copy of ${shown} and loses its changes when it is replaced; add :ro, or use a named volume for data`,
+    );
+  }
+  const outer = directories.around(path);
+  if (outer)
+    mount.warnOfData(
+      `${shown} is copied from this machine, and is not part of the volume ${directories.shown(outer.root)}`,
+    );
+  const source = projectedFiles(draft, files, files.some(isPrivate));
+  draft.annotate(
+    COPIED_VOLUMES,
+    attach(draft, source, { ...placement, ...present({ subPath: isFile ? name : undefined }) }),
+  );
+}
+
+function attachLocation(draft: Draft, origin: string, location: Location, placement: Placement, options?: Field): void {
+  const { claimName, subPath } = location;
+  draft.context.claims.use(claimName, origin, draft.key, options);
+  attach(draft, { persistentVolumeClaim: { claimName } }, { ...placement, ...present({ subPath }) });
+}
+
+export function bindMount(draft: Draft, mount: Field, directories: ProjectDirectories, placement: Placement): void {
+  const { context } = draft;
+  const path = mount.get('source').required();
+  const mustExist = mount.get('bind').get('create_host_path').flag() === false;
+  if (isOutside(context, mount)) return hostMount(draft, mount, path, placement);
+  const facts = context.files.stat(path);
+  if (mustExist && !facts) throw mount.error(`${path} does not exist`);
+  const location = directories.locate(path);
+  if (!location) return copiedMount(draft, mount, directories, placement);
+  const { root, claimName, subPath } = location;
+  const options = mount.get('x-skein');
+  if (subPath) {
+    context.claims.directoriesOf(claimName).add(subPath);
+    if (options.isSet) options.warnOfData(`has no effect: the directory is in the volume ${directories.shown(root)}`);
+    options.skip();
+  } else if (!context.claims.existing.has(claimName) && !options.isSet) {
+    mount.warnOfData(
+      `${directories.shown(path)} ${facts ? 'is empty' : 'does not exist'}, so it becomes the volume ${claimName}`,
+    );
+  }
+  attachLocation(draft, directories.shown(root), location, placement, subPath ? undefined : options);
+}
+
+/** Mounts the volumes of the directories inside a mounted one at their places, unless the service mounts something else there. */
+export function addInnerVolumes(
+  draft: Draft,
+  mount: Field,
+  directories: ProjectDirectories,
+  placement: Placement,
+): void {
+  if (isOutside(draft.context, mount)) return;
+  const path = mount.get('source').required();
+  for (const inner of directories.volumesBelow(path)) {
+    const mountPath = posix.join(placement.mountPath, posix.relative(path, inner.root));
+    if (isMounted(draft, mountPath)) continue;
+    attachLocation(draft, directories.shown(inner.root), inner, { ...placement, mountPath });
+    const outer = directories.around(inner.root);
+    if (!outer) continue;
+    const [innerName, outerName] = [directories.shown(inner.root), directories.shown(outer.root)];
+    mount.warnOfData(
+      `${innerName} is a volume of its own, mounted over that place in ${outerName}; files cannot be renamed or hard-linked between the two`,
+    );
+    // The kubelet makes the directory of a subPath, which a runtime cannot do in a read-only mount.
+    const aside = { mountPath: `/.skein/${shortHash(mountPath)}`, readOnly: true };
+    if (placement.readOnly) attachLocation(draft, outerName, outer, aside);
+  }
+}

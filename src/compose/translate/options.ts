@@ -1,0 +1,35 @@
+/** What the translation is told besides the project's files: the command line, and what the cluster has. */
+import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import type { DataNames } from './data-names.js';
+import type { KnownImage } from './images.js';
+
+/** Where a service with paths or ports of a machine was put. It is remembered beyond `down`, as the data is. */
+export interface Home {
+  readonly service: string;
+  readonly paths: readonly string[];
+  readonly nodes: readonly string[];
+}
+
+export interface Machines {
+  /** The best one for a new service first. Undefined for a user who may not list them. */
+  readonly nodes: readonly Node[] | undefined;
+  /** Of the project. */
+  readonly pods: readonly Pod[];
+  readonly homes: readonly Home[];
+}
+
+export interface TranslateOptions {
+  readonly namespace: string;
+  readonly storageClass?: string | undefined;
+  /** Pushed images by the service that builds them. Without one, a service names its image's tag in the cluster's registry. */
+  readonly images?: ReadonlyMap<string, string> | undefined;
+  /** By service. One that is missing gets a warning. */
+  readonly knownImages?: ReadonlyMap<string, KnownImage> | undefined;
+  /** Claims that the project already has in the cluster. */
+  readonly claims?: readonly PersistentVolumeClaim[] | undefined;
+  /** Without it, no service is tied to a machine. */
+  readonly machines?: Machines | undefined;
+  /** Without it, ConfigMaps and Secrets are numbered, and mutable. */
+  readonly dataNames?: DataNames | undefined;
+  readonly isDryRun?: boolean;
+}

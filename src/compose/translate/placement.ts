@@ -1,0 +1,178 @@
+/**
+ * Keeps services with their data. Services that are connected by volumes or paths of a machine, directly or through others, form a group.
+ *
+ * Every pod of a group lists all of the group's claims, also those that it does not mount. The scheduler then puts the first pod where all
+ * volumes are or can be made, and the others beside it, also after a failover. Pod affinity would not do: it knows nothing of the others'
+ * volumes, and pods that cannot finish on a lost machine would hold the group there. A group with paths of a machine is tied to that machine.
+ */
+import { compileRequirement } from '../../api/selectors/node.js';
+import type { Node, NodeSelectorRequirement, Pod } from '../../api/types/core-v1.js';
+import { child, itemsOf, textAt } from '../read/tree.js';
+import { pathBelow } from './attach.js';
+import { HOSTNAME } from './constraints.js';
+import type { Context, Draft } from './draft.js';
+import { objectName, SERVICE_LABEL } from './names.js';
+import type { Home, Machines } from './options.js';
+
+interface Group {
+  readonly drafts: readonly Draft[];
+  readonly claims: readonly string[];
+  readonly paths: readonly string[];
+}
+
+const distinct = (items: readonly string[]) => [...new Set(items)].sort();
+const overlap = (some: readonly string[], others: readonly string[]) =>
+  some.some((a) => others.some((b) => a === b || (pathBelow(a, b) ?? pathBelow(b, a)) !== undefined));
+
+/** A backup service in a profile will need its volumes on one machine too. */
+function linksOfProfiles({ project, claims }: Context): Group[] {
+  return Array.from(project.disabled.values(), (service) => {
+    const names = itemsOf(child(service, 'volumes'), 'volumes')
+      .filter((mount) => textAt(mount, 'type') === 'volume')
+      .map((mount) => textAt(mount, 'source'))
+      .map((key) => objectName(textAt(child(child(project.model, 'volumes'), key), 'name') || key));
+    return { drafts: [], claims: names.filter((name) => claims.keepsTogether(name)), paths: [] };
+  });
+}
+
+function groupsOf(drafts: readonly Draft[], context: Context): Group[] {
+  const singles = drafts.map((draft) => ({
+    drafts: [draft],
+    claims: (draft.pod.volumes ?? [])
+      .flatMap(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? [])
+      .filter((name) => context.claims.keepsTogether(name)),
+    paths: [...draft.hostPaths.keys()],
+  }));
+  let groups: Group[] = [];
+  for (const single of [...singles, ...linksOfProfiles(context)]) {
+    const own = new Set(single.claims);
+    const linked = groups.filter(
+      ({ claims, paths }) => claims.some((one) => own.has(one)) || overlap(paths, single.paths),
+    );
+    const parts = [...linked, single];
+    groups = groups.filter((group) => !linked.includes(group));
+    groups.push({
+      drafts: parts.flatMap((part) => part.drafts),
+      claims: distinct(parts.flatMap((part) => part.claims)),
+      paths: distinct(parts.flatMap((part) => part.paths)),
+    });
+  }
+  return groups;
+}
+
+function shareClaims({ drafts, claims }: Group, context: Context): void {
+  const fixed = claims.flatMap((name) => {
+    const place = context.claims.placeOf(name);
+    return place?.isFixed ? [{ name, node: place.node }] : [];
+  });
+  if (distinct(fixed.map(({ node }) => node)).length > 1) {
+    const [last] = drafts.slice(-1);
+    const places = fixed.map(({ name, node }) => `${name} on ${node}`).join(', ');
+    // What only a profile connects can run apart.
+    if (
+      last &&
+      drafts.some(
+        ({ pod }) => distinct(fixed.filter(({ name }) => lists(pod, name)).map(({ node }) => node)).length > 1,
+      )
+    )
+      throw last.service.error(`these local volumes are needed on one machine, but cannot move: ${places}`);
+    return;
+  }
+  for (const { pod } of drafts) {
+    for (const claimName of claims.filter((name) => !lists(pod, name)))
+      (pod.volumes ??= []).push({ name: objectName(claimName), persistentVolumeClaim: { claimName } });
+  }
+}
+
+const lists = ({ volumes = [] }: Draft['pod'], claim: string) =>
+  volumes.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === claim);
+
+function fits({ constraints, pod, devices }: Draft, { metadata: { labels = {} }, status }: Node): boolean {
+  return (
+    constraints.every((one) => compileRequirement(one)(labels)) &&
+    Object.entries(pod.nodeSelector ?? {}).every(([key, value]) => labels[key] === value) &&
+    [...devices.keys()].every((resource) => Number(status?.allocatable?.[resource]) > 0)
+  );
+}
+
+const nodesOf = (pods: readonly Pod[], { name }: Draft) =>
+  distinct(
+    pods
+      .filter(({ metadata, status }) => metadata.labels?.[SERVICE_LABEL] === name && status?.phase !== 'Failed')
+      .flatMap(({ spec }) => spec?.nodeName ?? []),
+  );
+
+const namedIn = ({ constraints }: Draft) =>
+  constraints.find(({ key, operator }) => key === HOSTNAME && operator === 'In')?.values ?? [];
+
+/** The first list that is not empty. */
+const firstOf = (...choices: readonly (readonly string[])[]) => choices.find(({ length }) => length > 0) ?? [];
+
+/** The machines that have what the service wrote to its paths. */
+function formerNodes(draft: Draft, { pods, homes }: Machines): readonly string[] {
+  const paths = [...draft.hostPaths.keys()];
+  const writers = pods.filter(({ spec }) =>
+    overlap(paths, spec?.volumes?.flatMap(({ hostPath }) => hostPath?.path ?? []) ?? []),
+  );
+  const home = homes.find((one) => one.service === draft.key && one.paths.length > 0);
+  return firstOf(nodesOf(writers, draft), home?.nodes ?? []);
+}
+
+function machineOf({ drafts, claims, paths }: Group, machines: Machines, context: Context): readonly string[] {
+  const { nodes = [], pods, homes } = machines;
+  return firstOf(
+    drafts.flatMap((draft) => formerNodes(draft, machines)),
+    homes.filter((home) => overlap(home.paths, paths)).flatMap((home) => home.nodes),
+    claims.length > 0 ? drafts.flatMap((draft) => nodesOf(pods, draft)) : [],
+    claims.flatMap((name) => context.claims.placeOf(name)?.node ?? []),
+    nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name ?? ''),
+  ).slice(0, 1);
+}
+
+const ADVICE = 'choose one with the constraint node.hostname == NAME';
+
+function tie(group: Group, machines: Machines, context: Context): Home[] {
+  const named = group.drafts.flatMap(namedIn).slice(0, 1);
+  const usual = machineOf(group, machines, context);
+  const homes = group.drafts.flatMap((draft) => {
+    const { service, key, hostPaths } = draft;
+    const former = formerNodes(draft, machines);
+    const nodes = firstOf(namedIn(draft), named, former, usual);
+    const gone = nodes.find((name) => machines.nodes?.every(({ metadata }) => metadata.name !== name));
+    if (gone !== undefined && former.includes(gone))
+      throw service.error(
+        `its data is on the machine ${gone}, which has left the cluster; to start on another, ${ADVICE}`,
+      );
+    for (const [path, mount] of hostPaths) {
+      const left = former.filter((name) => !nodes.includes(name));
+      if (nodes.length === 0) mount.warnOfData(`${path} is a path on whichever machine runs the pod; ${ADVICE}`);
+      else if (left.length > 0)
+        mount.warnOfData(`the service moves to ${nodes.join(', ')}, and ${path} stays behind on ${left.join(', ')}`);
+      else mount.warnOfData(`${path} exists only on ${nodes.join(', ')}: it has no copy, and the service stays there`);
+    }
+    if (nodes.length === 0) return [];
+    if (namedIn(draft).length === 0) draft.constraints.push({ key: HOSTNAME, operator: 'In', values: [...nodes] });
+    return [{ service: key, paths: [...hostPaths.keys()], nodes }];
+  });
+  if (distinct(homes.flatMap(({ nodes }) => nodes)).length > 1) {
+    const places = homes.map(({ service, nodes }) => `${service} on ${nodes.join(' and ')}`).join(', ');
+    group.drafts[0]?.service.warnOfData(`these should share files, but each machine has its own: ${places}; ${ADVICE}`);
+  }
+  return homes;
+}
+
+const affinityOf = (matchExpressions: NodeSelectorRequirement[]) => ({
+  nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] } },
+});
+
+/** Returns where the services are that are tied to a machine. */
+export function place(drafts: readonly Draft[], context: Context): Home[] {
+  const machines = context.options.machines ?? { nodes: undefined, pods: [], homes: [] };
+  const movable = drafts.filter(({ run }) => run.mode !== 'global');
+  const homes = groupsOf(movable, context).flatMap((group) => {
+    shareClaims(group, context);
+    return group.paths.length > 0 ? tie(group, machines, context) : [];
+  });
+  for (const { pod, constraints } of drafts) if (constraints.length > 0) pod.affinity = affinityOf(constraints);
+  return homes;
+}

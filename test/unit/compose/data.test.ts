@@ -1,0 +1,244 @@
+import assert from 'node:assert/strict';
+import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/image-settings.js';
+import { isOutdatedClaim } from '../../../src/cli/compose/changes.js';
+import { heldServices, withoutHeld } from '../../../src/cli/compose/container-data.js';
+import { knownAfter, outcomeOf, planInspections } from '../../../src/cli/compose/inspection.js';
+import { byPreference } from '../../../src/cli/compose/machines.js';
+import { recordedImages } from '../../../src/compose/translate/images.js';
+import { Warnings } from '../../../src/compose/warnings.js';
+import { imagesWith, translated, type Json } from './project.js';
+
+type Result = ReturnType<typeof translated>;
+
+const mountsOf = ({ container }: Result, name: string): string[] =>
+  container(name).volumeMounts.map(({ name: volume, mountPath, subPath, subPathExpr }: Json) =>
+    `${mountPath} ${volume} ${subPath ?? subPathExpr ?? ''}`.replaceAll(/-[0-9a-f]{4,10}\b/g, '').trim(),
+  );
+const claimsOf = ({ pod }: Result, name: string): string =>
+  (pod(name).volumes ?? []).flatMap((one: Json) => one.persistentVolumeClaim?.claimName ?? []).toSorted().join();
+const bound = ({ all }: Result, annotations: (name: string) => object = () => ({})): Json[] =>
+  all('PersistentVolumeClaim').map(({ metadata, spec, ...claim }) => ({
+    ...claim,
+    metadata: { ...metadata, annotations: { ...metadata.annotations, ...annotations(metadata.name) } },
+    spec: { ...spec, volumeName: 'pv' },
+  }));
+const node = (name: string, more: object = {}): Json => ({
+  metadata: { name, labels: { 'kubernetes.io/hostname': name } },
+  status: { conditions: [{ type: 'Ready', status: 'True' }], ...more },
+});
+const podOn = ({ workload }: Result, name: string, nodeName: string): Json => {
+  const { metadata, spec } = workload(name).spec.template;
+  return { metadata, spec: { ...spec, nodeName }, status: { phase: 'Running', ...node('').status } };
+};
+
+describe("a Compose project's data", () => {
+  describe('in volumes without a name', () => {
+    const knownImages = imagesWith({ db: { Volumes: { '/srv/store/data/': {} } } });
+    const db = (more = '', rest = '') => translated(`services: {db: {image: db, ${more}}}\n${rest}`, {}, { knownImages });
+
+    it("is kept in a claim, for the image's VOLUMEs and for anonymous volumes", () => {
+      const result = db('volumes: [/cache]');
+      assert.deepEqual(mountsOf(result, 'db'), ['/cache db-anonymous 0/cache', '/srv/store/data db-anonymous 0/srv-store-data']);
+      assert.equal(result.workload('db').kind, 'StatefulSet');
+      assert.equal(
+        result.workload('db').spec.template.metadata.annotations['skein.dev/fill-from-image'],
+        'db-anonymous:/cache,db-anonymous:/srv/store/data',
+      );
+      assert.deepEqual(result.warnings, []);
+    });
+
+    it('stays in a volume that is mounted around it, and yields to a mount at the same path', () => {
+      assert.deepEqual(mountsOf(db('volumes: ["outer:/srv/store"]', 'volumes: {outer: }'), 'db'), [
+        '/srv/store outer',
+        '/srv/store/data outer data',
+      ]);
+      assert.equal(claimsOf(db('tmpfs: /srv/store/data'), 'db'), '');
+    });
+
+    it('is separate for each replica, and the first keeps its own when others are added', () => {
+      assert.deepEqual(mountsOf(db('scale: 2'), 'db'), ['/srv/store/data db-anonymous $(SKEIN_REPLICA)/srv-store-data']);
+      assert.match(db('deploy: {mode: global}').warnings.join(), /written to \/srv\/store\/data is lost/);
+    });
+
+    it('gets a warning if the image could not be read, and keeps the volumes of the earlier one', () => {
+      const result = translated('services: {db: {image: "db:2"}}', {}, { knownImages });
+      assert.match(result.warnings.join(), /the image could not be read/);
+      assert.equal(claimsOf(result, 'db'), 'db-anonymous');
+    });
+
+    it('is not discarded with a container that was started without such a claim', () => {
+      const old = translated('services: {db: {image: db}}');
+      const held = (now: Result, live = old, pods = [podOn(old, 'db', 'h1')]) => heldServices(now.translation, live.objects, pods);
+      assert.deepEqual(held(db()).map(({ paths, isChanged }) => [paths, isChanged]), [[['/srv/store/data'], false]]);
+      assert.equal(held(db('command: other'))[0]?.isChanged, true);
+      const { services, claims } = withoutHeld(db().translation, held(db()));
+      assert.deepEqual([services, claims], [[], []]);
+      assert.deepEqual([held(db(), old, []), held(db('command: other'), db())], [[], []]);
+    });
+  });
+
+  describe('in shared volumes', () => {
+    const bridged = (more = '') => `services:
+  a: {image: x, volumes: ["va:/data"]}
+  b: {image: x, volumes: ["vb:/data"]}
+  alone: {image: x, volumes: ["vc:/data"]}
+  archiver: {image: x, volumes: ["va:/a:ro", "vb:/b:ro"], ${more}}
+volumes: {va: , vb: , vc: }`;
+
+    it('is placed together, also for a service of a profile that is not enabled', () => {
+      for (const result of [translated(bridged()), translated(bridged('profiles: [backup]'))]) {
+        assert.deepEqual(['a', 'b', 'alone'].map((name) => claimsOf(result, name)), ['va,vb', 'va,vb', 'vc']);
+        assert.deepEqual(mountsOf(result, 'a'), ['/data va']);
+      }
+    });
+
+    it('is refused where local volumes are already on different machines', () => {
+      const first = translated(bridged(), {}, { storageClass: 'skein-local' });
+      const claims = bound(first, (name) => ({ 'volume.kubernetes.io/selected-node': `of-${name}` }));
+      assert.throws(() => translated(bridged(), {}, { claims }), /cannot move: va on of-va, vb on of-vb/);
+      assert.equal(claimsOf(translated(bridged('profiles: [backup]'), {}, { claims }), 'a'), 'va');
+    });
+  });
+
+  describe('in paths of a machine', () => {
+    const compose = (more = '') => `services:
+  app: {image: x, volumes: ["/srv/app:/data"], ${more}}
+  backup: {image: x, volumes: ["/srv/app/db:/data:ro", "shared:/out"]}
+  reader: {image: x, volumes: ["shared:/in"]}
+  free: {image: x, volumes: ["/etc/localtime:/etc/localtime:ro"]}
+volumes: {shared: }`;
+    const on = (machines: object, text = compose()) =>
+      translated(text, {}, { machines: { nodes: [node('h1'), node('h2')], pods: [], homes: [], ...machines } });
+    const places = ({ pod }: Result) =>
+      ['app', 'backup', 'reader', 'free']
+        .map((name) => pod(name).affinity?.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution)
+        .map((required) => required?.nodeSelectorTerms[0].matchExpressions.at(-1).values ?? '-')
+        .join(' ');
+
+    it('ties all services that are connected by it to one machine', () => {
+      assert.equal(places(on({})), 'h1 h1 h1 -');
+      assert.equal(places(on({}, compose('deploy: {placement: {constraints: [node.hostname != h1]}}'))), 'h2 h2 h2 -');
+    });
+
+    it('keeps them where they run, and where they ran before down, also under another name', () => {
+      const running = on({ pods: [podOn(translated(compose()), 'app', 'h2')] });
+      assert.equal(places(running), 'h2 h2 h2 -');
+      assert.equal(places(on({ homes: running.translation.homes })), 'h2 h2 h2 -');
+      assert.equal(places(on({ homes: [{ service: 'former', paths: ['/srv'], nodes: ['h2'] }] })), 'h2 h2 h2 -');
+    });
+
+    it('is never left behind without a word', () => {
+      const old = translated(compose());
+      const apart = on({ pods: [podOn(old, 'app', 'h2'), podOn(old, 'backup', 'h1')] });
+      assert.match(apart.warnings.join(), /each machine has its own: app on h2, backup on h1/);
+      const moved = on({ homes: on({}).translation.homes }, compose('deploy: {placement: {constraints: [node.hostname == h2]}}'));
+      assert.equal(places(moved), 'h2 h2 h2 -');
+      assert.match(moved.warnings.join(), /moves to h2, and \/srv\/app stays behind on h1/);
+      assert.throws(() => on({ homes: [{ service: 'app', paths: ['/srv/app'], nodes: ['h9'] }] }), /h9, which has left/);
+    });
+
+    it('is looked for on the machine where up runs', () => {
+      const nodes = [node('a', { conditions: [] }), node('b'), node('c', { addresses: [{ address: '192.0.2.3' }] })];
+      assert.deepEqual(byPreference(nodes, ['192.0.2.3']).map(({ metadata }) => metadata.name), ['c', 'b', 'a']);
+    });
+  });
+
+  describe('in project directories that contain each other', () => {
+    const writer = 'writer: {image: x, volumes: ["./media/new:/new"]}';
+    const both = `services: {${writer}, reader: {image: x, volumes: ["./media:/media:ro"]}}`;
+
+    it('is in one volume, and stays there when files appear or the outer mount goes', () => {
+      const first = translated(both);
+      assert.deepEqual([mountsOf(first, 'writer'), mountsOf(first, 'reader')], [['/new media new'], ['/media media']]);
+      const later = translated(`services: {${writer}}`, { 'media/new/a': 'a' }, { claims: bound(first) });
+      assert.deepEqual(mountsOf(later, 'writer'), ['/new media new']);
+    });
+
+    it('keeps a claim that the inner directory already has, and shows it in the outer one', () => {
+      const result = translated(both, {}, { claims: bound(translated(`services: {${writer}}`)) });
+      assert.deepEqual(mountsOf(result, 'writer'), ['/new media-new']);
+      assert.deepEqual(mountsOf(result, 'reader').slice(0, 2), ['/media media', '/media/new media-new']);
+      assert.match(result.warnings.join(), /\.\/media\/new is a volume of its own/);
+    });
+
+    it('shows in a directory that is copied', () => {
+      const result = translated(both, { 'media/index': 'a' });
+      assert.deepEqual(mountsOf(result, 'reader'), ['/media media', '/media/new media-new']);
+      assert.deepEqual(result.pod('reader').volumes[0].projected.sources[0].configMap.items.map(({ path }: Json) => path), ['index', 'new/.keep']);
+    });
+  });
+
+  describe('sizes', () => {
+    const sized = (options: string, claims: Json[] = []) =>
+      translated(`services: {db: {image: x, volumes: ["data:/d"]}}\nvolumes: {data: {x-skein: {${options}}}}`, {}, { claims });
+    const claim = (result: Result) => result.all('PersistentVolumeClaim')[0];
+    const size = (result: Result) => claim(result).spec.resources.requests.storage;
+
+    it('of a volume only grow, and only when the file says so', () => {
+      const live = bound(sized('size: 2g'));
+      assert.deepEqual(['', 'size: 1g', 'size: 3g'].map((options) => size(sized(options, live))), ['2Gi', '2Gi', '3Gi']);
+      assert.match(sized('size: 1g', live).warnings.join(), /cannot shrink, so it keeps 2Gi/);
+    });
+
+    it('of a claim without a volume follow the file, unless it waits for data', () => {
+      const blank = claim(sized(''));
+      const smaller = claim(sized('size: 1g', [blank]));
+      const restored = { ...blank, spec: { ...blank.spec, dataSourceRef: { kind: 'TrashEntry', name: 'a' } } };
+      assert.deepEqual([blank, restored, bound(sized(''))[0]].map((live) => isOutdatedClaim(smaller, live)), [true, false, false]);
+    });
+  });
+
+  it('comes first among the warnings, which are grouped', () => {
+    const warnings = new Warnings();
+    for (const [line, key] of ['a.logging', 'b.logging', 'a.logging'].entries())
+      warnings.add({ file: 'c.yaml', line: (line % 2) + 1 }, `${key}: no effect`, { key });
+    warnings.add({ file: 'c.yaml', line: 9 }, 'b.volumes: lost', { key: 'b.volumes', isAboutData: true });
+    assert.deepEqual(warnings.lines(), [
+      'Warning about data: c.yaml:9: b.volumes: lost',
+      'Warning: c.yaml:1: a.logging: no effect',
+      '    also c.yaml:2: b.logging',
+    ]);
+  });
+});
+
+describe("a Compose project's images", () => {
+  const compose = (more = '') => `services: {web: {image: web, ${more}}}`;
+  const knownImages = imagesWith({ web: {} });
+  const plan = (text: string, known = knownImages, pullsAll = false, pods: Json[] = []) =>
+    planInspections(translated(text).translation, known, pods, pullsAll);
+
+  it('are pulled where the service runs, when they are new or their tags are to be followed', () => {
+    const policies = (...args: Parameters<typeof plan>) =>
+      plan(...args).flatMap(({ specs }) => specs.map((spec) => `${spec.containers[0]?.imagePullPolicy} ${spec.nodeName}`));
+    assert.deepEqual(policies(compose()), []);
+    assert.deepEqual(policies(compose(), new Map(), false, [podOn(translated(compose()), 'web', 'h2')]), ['IfNotPresent h2']);
+    assert.deepEqual([policies(compose('pull_policy: always')), policies(compose(), knownImages, true)], [['Always undefined'], ['Always undefined']]);
+    assert.deepEqual(policies(compose('pull_policy: never'), knownImages, true), []);
+  });
+
+  it('replace the pods exactly when a tag has moved', () => {
+    const [inspection] = plan(compose(), knownImages, true);
+    const after = (id: string) => {
+      const known = new Map([['web', knownAfter(inspection!, { id }, knownImages.get('web'))]]);
+      const result = translated(compose(), {}, { knownImages: known });
+      assert.deepEqual(recordedImages(result.objects), known);
+      return result.container('web').image;
+    };
+    assert.deepEqual([after(knownImages.get('web')!.id), after('docker.io/library/web@sha256:2')], ['web', 'web@sha256:2']);
+  });
+
+  it('end the update if they cannot be pulled, but not if a kubelet does not report them', () => {
+    const outcome = (state: object) => outcomeOf({ metadata: {}, spec: { nodeName: 'a' }, status: { containerStatuses: [{ state }] } } as Json).type;
+    assert.deepEqual(
+      ['ErrImagePull', 'ContainerCreating', 'RunContainerError'].map((reason) => outcome({ waiting: { reason } })),
+      ['failed', 'waiting', 'unknown'],
+    );
+  });
+
+  it('are reported within a limit, whatever they declare', () => {
+    const many = Object.fromEntries(Array.from({ length: 5_000 }, (_, port) => [`${port}/tcp`, {}]));
+    const reported = (config: unknown) => parseImageReport(imageReportText({ id: 'a', settings: imageSettingsOf(config) }))?.settings;
+    assert.deepEqual(reported({ ExposedPorts: many, Volumes: { 'a/../b': {}, '/': {} }, Healthcheck: 7 }), { Volumes: ['/b'], ExposedPorts: [] });
+    assert.equal(reported({ Volumes: many }), undefined);
+  });
+});
