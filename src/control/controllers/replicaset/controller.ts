@@ -20,6 +20,7 @@ import type { SharedDeps } from '../deps.js';
 import { Expectations } from '../expectations.js';
 import { BY_CONTROLLER, BY_NAMESPACE, candidatesOf } from '../informer-set.js';
 import { isPodActive, isPodTerminating } from '../pod-state.js';
+import { RejectedPods } from '../rejected-pods.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
 
 /** While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two writes … */
@@ -77,6 +78,7 @@ class ReplicaSetReconciler {
   private readonly replicaSets: Informer<ReplicaSet>;
   private readonly pods: Informer<Pod>;
   private readonly expectations: Expectations;
+  private readonly rejected: RejectedPods;
   /** When progress was last told, for a ReplicaSet whose pods become ready. */
   private readonly toldMs = new Map<string, number>();
 
@@ -88,6 +90,7 @@ class ReplicaSetReconciler {
     this.replicaSets = deps.informers.of(kind.resource);
     this.pods = deps.informers.of(PODS);
     this.expectations = new Expectations(deps.clock, options.expectationTimeoutMs ?? 300_000);
+    this.rejected = new RejectedPods(deps.clock);
     this.controller = new Controller(deps, {
       name: kind.name,
       workers: options.workers ?? 5,
@@ -120,6 +123,7 @@ class ReplicaSetReconciler {
     if (before && before !== owner) this.controller.queue.add(before);
     if (owner) {
       if (!previous) this.expectations.createdOrFailed(owner);
+      this.rejected.observe(owner, pod, previous);
       this.controller.queue.add(owner);
       return;
     }
@@ -151,6 +155,7 @@ class ReplicaSetReconciler {
     if (!replicaSet) {
       this.expectations.forget(key);
       this.toldMs.delete(key);
+      this.rejected.forget(key);
       return;
     }
     const met = this.expectations.met(key);
@@ -165,12 +170,13 @@ class ReplicaSetReconciler {
       adoptable: isPodActive,
     });
     const nowMs = this.deps.clock.nowMs();
+    const heldMs = this.rejected.waitMs(replicaSet);
     let failure: ManageFailure | undefined;
     let failed: Error | undefined;
     if (met && !replicaSet.metadata.deletionTimestamp) {
       const related = () => this.relatedPods(replicaSet);
       const plan = planPods({ replicaSet, pods, related, burst: this.options.burst ?? 500, nowMs });
-      failed = await this.execute(key, replicaSet, plan);
+      failed = await this.execute(key, replicaSet, heldMs > 0 ? { ...plan, create: 0 } : plan);
       if (failed) failure = { reason: plan.create > 0 ? 'FailedCreate' : 'FailedDelete', message: failed.message };
     } else {
       const before = replicaSet.status?.conditions?.find(({ type }) => type === 'ReplicaFailure');
@@ -191,7 +197,7 @@ class ReplicaSetReconciler {
       }
     }
     if (failed) throw failed;
-    const waits = [progressMs, requeueAfterMs ?? 0, met ? 0 : this.expectations.remainingMs(key)].filter(
+    const waits = [progressMs, heldMs, requeueAfterMs ?? 0, met ? 0 : this.expectations.remainingMs(key)].filter(
       (wait) => wait > 0,
     );
     if (waits.length > 0) return { requeueAfterMs: Math.min(...waits) };
@@ -225,6 +231,7 @@ class ReplicaSetReconciler {
   /** Returns the first failure; what was not done is taken off the expectations. */
   private async execute(key: string, replicaSet: ReplicaSet, plan: ReplicaSetPlan): Promise<Error | undefined> {
     if (plan.create > 0) {
+      this.rejected.creating(replicaSet);
       this.expectations.expect(key, plan.create, []);
       return this.createPods(key, replicaSet, plan.create);
     }

@@ -19,6 +19,7 @@ import { claim } from '../claim.js';
 import { RevisionHistory, templateOf, type SettledRevisions } from '../controllerrevision/history.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE, candidatesOf } from '../informer-set.js';
+import { RejectedPods } from '../rejected-pods.js';
 import { SeenWrites } from '../seen-writes.js';
 import { MemberClaims } from './claims.js';
 import { ordinalOf } from './identity.js';
@@ -48,6 +49,7 @@ class StatefulSetReconciler {
   private readonly claims: MemberClaims;
   private readonly history: RevisionHistory;
   private readonly written: SeenWrites<Pod>;
+  private readonly rejected: RejectedPods;
 
   constructor(
     private readonly deps: SharedDeps,
@@ -58,6 +60,7 @@ class StatefulSetReconciler {
     this.claims = new MemberClaims(deps);
     this.history = new RevisionHistory(deps, { resource: STATEFULSETS, hashLabel: 'controller.kubernetes.io/hash' });
     this.written = new SeenWrites(deps.clock, this.pods);
+    this.rejected = new RejectedPods(deps.clock);
     this.controller = new Controller(deps, {
       name: 'statefulset',
       workers: options.workers ?? 5,
@@ -85,6 +88,7 @@ class StatefulSetReconciler {
     const before = previous && this.ownerOf(previous);
     const owner = this.ownerOf(pod);
     if (before && before !== owner) this.controller.queue.add(before);
+    if (owner) this.rejected.observe(owner, pod, previous);
     if (owner) this.controller.queue.add(owner);
     if (owner || controllerOf(pod)) return;
     for (const set of this.sets.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
@@ -114,6 +118,7 @@ class StatefulSetReconciler {
     if (!set) {
       this.written.forget(key);
       this.history.forget(key);
+      this.rejected.forget(key);
       return;
     }
     // Its dependents are being let go or collected: nothing more is made for it, revisions least of all.
@@ -147,9 +152,10 @@ class StatefulSetReconciler {
         throw error;
       }
     }
-    const stale = await this.execute(key, set, actions);
+    const heldMs = this.rejected.waitMs(set);
+    const stale = await this.execute(key, set, heldMs > 0 ? actions.filter(({ type }) => type !== 'create') : actions);
     await this.truncate(set, revisions, pods, status.currentRevision);
-    const waits = [...(requeueAfterMs === undefined ? [] : [requeueAfterMs]), ...(stale ? [UNSEEN_RETRY_MS] : [])];
+    const waits = [requeueAfterMs ?? [], heldMs > 0 ? heldMs : [], stale ? UNSEEN_RETRY_MS : []].flat();
     if (waits.length > 0) return { requeueAfterMs: Math.min(...waits) };
   }
 
@@ -212,6 +218,7 @@ class StatefulSetReconciler {
   private async create(key: string, set: StatefulSet, pod: Pod, ordinal: number): Promise<void> {
     const name = pod.metadata.name ?? '';
     await this.ensureClaims(set, name, ordinal);
+    this.rejected.creating(set);
     try {
       this.written.wrote(key, await this.deps.client.create<Pod>(PODS, pod));
       this.event(
