@@ -1,6 +1,6 @@
 /** From a container's spec to what the runtime is asked to create. */
 import { join } from 'node:path';
-import { annotatedList, FILLED_VOLUMES, IMAGE_USER } from '../../api/docker-annotations.js';
+import { annotatedList, containerAnnotation, FILLED_VOLUMES, IMAGE_USER } from '../../api/docker-annotations.js';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
 import type { DownwardFacts } from '../volumes/downward.js';
 import type { ObjectSource } from '../volumes/object-source.js';
@@ -15,6 +15,8 @@ import type { Action } from './plan.js';
 import { IMAGE_VOLUMES_NOTE } from '../images/image-collector.js';
 import { publicImageId } from '../images/reference.js';
 import { identityOf } from './pod-model.js';
+import { processSettings } from './process-settings.js';
+import { staysStopped } from './restart-rules.js';
 import { appArmorOf, appArmorProfile, seccompOf, userOf, verifyNonRoot } from './security.js';
 
 export interface ConfigContext {
@@ -33,6 +35,7 @@ export interface ConfigContext {
   readonly hostsPath: string | undefined;
   readonly memoryCapacityBytes: number;
   readonly seccompDirectories: readonly string[];
+  readonly bootId?: string | undefined;
 }
 
 /** Throws {@link ContainerConfigError} (the pod's mistake) or a volume error. */
@@ -40,7 +43,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
   const { pod, start, image } = context;
   const { spec } = start;
   const own = spec.securityContext ?? {};
-  const namedUser = pod.metadata.annotations?.[IMAGE_USER] || undefined;
+  const namedUser = containerAnnotation(pod.metadata, IMAGE_USER, spec.name) || undefined;
   const identity = { user: namedUser ?? image.user };
   verifyNonRoot(pod, spec, identity);
   const env = await environmentOf(pod, spec, context.objects, context.facts, context.volumes);
@@ -74,6 +77,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     appArmor: appArmorOf(pod, spec),
     requiresAppArmor: appArmorProfile(pod, spec)?.type === 'RuntimeDefault',
     seLinux: own.seLinuxOptions ?? pod.spec?.securityContext?.seLinuxOptions,
+    ...processSettings(pod, spec),
     stdin: spec.stdin ?? false,
     stdinOnce: spec.stdinOnce ?? false,
     tty: spec.tty ?? false,
@@ -86,6 +90,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
       [NOTE.messagePolicy]: spec.terminationMessagePolicy ?? 'File',
       [NOTE.graceSeconds]: String(pod.spec?.terminationGracePeriodSeconds ?? 30),
       [NOTE.resources]: JSON.stringify(grantedTo(pod, spec)),
+      ...(staysStopped(pod, spec.name) ? { [NOTE.boot]: context.bootId ?? '' } : {}),
       ...(start.round ? { [NOTE.round]: String(start.round) } : {}),
       ...(mountedImages.length > 0 ? { [IMAGE_VOLUMES_NOTE]: mountedImages.join(' ') } : {}),
       ...(spec.lifecycle?.preStop ? { [NOTE.preStop]: JSON.stringify(spec.lifecycle.preStop) } : {}),

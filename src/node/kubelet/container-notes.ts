@@ -21,6 +21,8 @@ export const NOTE = {
   podLimits: 'skein.dev/pod-limits',
   /** How often all containers of the pod were restarted before it; absent for never. */
   round: 'skein.dev/restart-round',
+  /** Only of a container that stays stopped after an exit with 0: the boot of the machine in which it ran. */
+  boot: 'skein.dev/boot-id',
 } as const;
 
 /** What a running container may not change under it: in practice its image, the one mutable field. */

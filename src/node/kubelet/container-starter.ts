@@ -54,6 +54,7 @@ export interface NodeContext {
   readonly allocatable: Readonly<Record<string, string | number>>;
   /** Without it, the node has no AppArmor and allows safe sysctls only. */
   readonly security?: NodeSecurity;
+  readonly bootId?: string;
   /** Where seccomp profiles of this machine lie; the first that has one wins. */
   readonly seccompDirectories?: readonly string[];
 }
@@ -307,6 +308,7 @@ export class ContainerStarter {
         files: this.deps.volumes,
         hostsPath: await this.hosts(state),
         memoryCapacityBytes: this.deps.node.memoryCapacityBytes,
+        bootId: this.deps.node.bootId,
         seccompDirectories: this.deps.node.seccompDirectories ?? [],
       })),
       processesOf,

@@ -24,7 +24,7 @@ import {
   type Observed,
   type PodContainer,
 } from './pod-model.js';
-import { isSuperseded, restartsAfter } from './restart-rules.js';
+import { hasFinished, isSuperseded, restartsAfter } from './restart-rules.js';
 
 /** What probes say of a container, by its runtime id. */
 export interface ProbeResults {
@@ -321,6 +321,7 @@ class RunningPlan {
     if (newest.sandboxId !== this.sandbox.id && kind === 'app' && !restartsAfter(pod, container, newest)) {
       return undefined;
     }
+    if (kind === 'app' && hasFinished(newest) && !isOutdated(newest, spec)) return undefined;
     const restart = restartTime(newest, spec, this.input.backoff, nowMs);
     if (restart.atMs > nowMs && newest.sandboxId === this.sandbox.id) {
       this.actions.push({ type: 'note-backoff', name: spec.name });

@@ -21,7 +21,7 @@ import { planPod, type Action } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
 import type { Resizer } from './resizer.js';
 import { withDetails } from './resource-status.js';
-import { findRestarts } from './restart-rules.js';
+import { findRestarts, withFinish } from './restart-rules.js';
 import { isOwnCondition, podIps, podStatus } from './status.js';
 import { StatusWriter } from './status-writer.js';
 import type { PodState } from './pod-state.js';
@@ -165,7 +165,7 @@ export class PodWorker {
         const annotations = (await this.isExcused(pod, container))
           ? { ...container.annotations, [NOTE.backoffMs]: '0' }
           : container.annotations;
-        read.push({ ...container, annotations, message: await this.messageOf(container) });
+        read.push(withFinish({ ...container, annotations, message: await this.messageOf(container) }, this.deps.node.bootId));
       }
     }
     return { sandboxes, containers: read };

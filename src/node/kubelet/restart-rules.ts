@@ -4,6 +4,7 @@
  * `RestartAllContainers` (KEP-5532) needs no state of its own. Every container carries the round in which it was started. An exit that matches
  * such a rule ends its round: containers of ended rounds are killed, and start again in order whatever their policies say.
  */
+import { containerAnnotation, RESTART } from '../../api/docker-annotations.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
 import type { Container } from '../runtime/runtime.js';
 import { NOTE } from './container-notes.js';
@@ -28,6 +29,22 @@ export function restartsAfter(pod: Pod, { spec, kind }: PodContainer, { exitCode
   const policy = spec.restartPolicy ?? pod.spec?.restartPolicy ?? 'Always';
   return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
 }
+
+export const staysStopped = ({ metadata }: Pod, container: string): boolean =>
+  containerAnnotation(metadata, RESTART, container) === 'on-failure';
+
+/** Only in what the kubelet observes. */
+const FINISHED = 'skein.dev/finished';
+
+/** Marks a container that has done its work. One that exited with 0 because the machine shut down has not. */
+export const withFinish = (container: Container, bootId = ''): Container =>
+  container.exitCode === 0 && container.annotations[NOTE.boot] === bootId
+    ? { ...container, annotations: { ...container.annotations, [FINISHED]: 'true' } }
+    : container;
+
+/** It does not run again, although its pod goes on. */
+export const hasFinished = ({ annotations }: Container): boolean =>
+  annotations[FINISHED] !== undefined && annotations[FORCED] === undefined;
 
 /** It belongs to a round that has ended. */
 export const isSuperseded = ({ annotations }: Container): boolean => annotations[FORCED] === 'all';

@@ -28,7 +28,7 @@ import {
   type PodContainer,
 } from './pod-model.js';
 import { PASSING_CONDITIONS } from './resource-status.js';
-import { isSuperseded, restartsAfter } from './restart-rules.js';
+import { hasFinished, isSuperseded, restartsAfter } from './restart-rules.js';
 
 export interface StatusInput {
   readonly pod: Pod;
@@ -163,7 +163,7 @@ function stateOf(
   const { pod, failures, nowMs, finished } = input;
   if (newest?.state === 'running') return { running: { startedAt: rfc3339(newest.startedAtMs) } };
   const over = finished || pod.metadata.deletionTimestamp !== undefined || input.verdict !== undefined;
-  if (newest?.state === 'exited' && (over || !restartsAfter(pod, { spec, kind }, newest))) {
+  if (newest?.state === 'exited' && (over || hasFinished(newest) || !restartsAfter(pod, { spec, kind }, newest))) {
     return { terminated: terminated(input, newest) };
   }
   const beginning = waiting((pod.spec?.initContainers ?? []).length > 0 ? 'PodInitializing' : 'ContainerCreating');

@@ -7,6 +7,8 @@
  * ends, only readiness probes go on: it may serve until its containers stop (KEP-1669).
  */
 import type { Cancel, Clock } from '../../base/clock.js';
+import { AWAIT_PORTS_SECONDS, AWAITED_PORTS, containerAnnotation, MAX_AWAITED_PORTS } from '../../api/docker-annotations.js';
+import { isPort } from '../../base/ip-address.js';
 import type { Container as ContainerSpec, Pod, Probe } from '../../api/types/core-v1.js';
 import { checkGrpc, checkTcp, failure, portOf, type ProbeAnswer } from './checks.js';
 import { checkHttp, httpTarget } from './http-check.js';
@@ -176,7 +178,7 @@ export class Prober {
   private async check(entry: Entry, kind: ProbeKind, probe: Probe): Promise<ProbeAnswer> {
     let answer: ProbeAnswer = failure('');
     for (let attempt = 0; attempt < UNKNOWN_ATTEMPTS; attempt++) {
-      answer = await this.ask(entry, probe);
+      answer = await (kind === 'startup' && probe.tcpSocket ? this.askPorts(entry, probe) : this.ask(entry, probe));
       if (answer.outcome !== 'unknown') break;
     }
     const count = `${kind} ${answer.outcome}`;
@@ -192,6 +194,19 @@ export class Prober {
     if (answer.outcome !== 'success') {
       tell('Unhealthy', `${probe} ${answer.outcome === 'unknown' ? 'errored' : 'failed'}: ${answer.output}`);
     } else if (answer.warning !== undefined) tell('ProbeWarning', `${probe} warning: ${answer.warning}`);
+  }
+
+  /** Docker publishes ports that nothing listens on, so a pod may name several and need not open any. */
+  private async askPorts(entry: Entry, probe: Probe): Promise<ProbeAnswer> {
+    const { pod, container } = entry;
+    const listed = containerAnnotation(pod.metadata, AWAITED_PORTS, container.spec.name);
+    const ports = listed?.split(',', MAX_AWAITED_PORTS).map(Number).filter(isPort) ?? [];
+    const answers = await Promise.all(ports.map((port) => this.ask(entry, { ...probe, tcpSocket: { port } })));
+    const answer = answers.find(({ outcome }) => outcome === 'success') ?? answers[0];
+    if (!answer) return this.ask(entry, probe);
+    const isOverdue = this.deps.clock.nowMs() - container.startedAtMs >= AWAIT_PORTS_SECONDS * 1000;
+    if (answer.outcome === 'success' || !isOverdue) return answer;
+    return { outcome: 'success', warning: `nothing listens on port ${ports.join(', ')}` };
   }
 
   private async ask({ pod, podIp, container }: Entry, probe: Probe): Promise<ProbeAnswer> {

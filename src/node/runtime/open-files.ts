@@ -1,8 +1,9 @@
 /**
- * The limit of open files (RLIMIT_NOFILE) of containers. A pod cannot ask for one, and the runtimes' own defaults range from 1,024
+ * The limit of open files (RLIMIT_NOFILE) of containers. Kubernetes has no field for it, and the runtimes' own defaults range from 1,024
  * (Docker 29, containerd 2) to a billion, so every container gets the same.
  */
 import { readFile } from 'node:fs/promises';
+import type { Ulimit } from './runtime.js';
 
 const WANTED = 1_048_576;
 /** The hard limit that systemd gives a service that sets none, such as containerd 2. */
@@ -18,4 +19,15 @@ export async function openFilesLimit(mayRaiseLimits: boolean, proc = '/proc'): P
     ? Number(await read('sys/fs/nr_open'))
     : Number(/^Max open files +\S+ +(\d+)/m.exec(await read('self/limits'))?.[1]);
   return ceiling > 0 ? Math.min(ceiling, mayRaiseLimits ? WANTED : SERVICE_DEFAULT) : undefined;
+}
+
+/** A container's limits. It may lower that of open files; with a higher one it would not start. */
+export function ulimitsOf(wanted: readonly Ulimit[] = [], openFiles: number | undefined): Ulimit[] {
+  const limits = new Map(wanted.map((one) => [one.name, one]));
+  if (openFiles !== undefined) {
+    const { soft = -1, hard = -1 } = limits.get('nofile') ?? {};
+    const capped = (count: number) => (count < 0 ? openFiles : Math.min(count, openFiles));
+    limits.set('nofile', { name: 'nofile', soft: capped(soft), hard: capped(hard) });
+  }
+  return [...limits.values()];
 }

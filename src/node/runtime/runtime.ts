@@ -102,6 +102,13 @@ export interface ContainerResources extends CgroupLimits {
   readonly oomScoreAdj: number;
 }
 
+/** A resource limit of setrlimit(2), named as `nofile`; -1 is no limit. */
+export interface Ulimit {
+  readonly name: string;
+  readonly soft: number;
+  readonly hard: number;
+}
+
 export interface ContainerConfig {
   readonly pod: PodIdentity;
   readonly sandboxId: string;
@@ -139,6 +146,9 @@ export interface ContainerConfig {
   /** The pod asked for the runtime's default AppArmor profile: the container must not run without one. */
   readonly requiresAppArmor?: boolean;
   readonly seLinux?: SeLinuxLabel | undefined;
+  /** By its number, in place of the image's. Docker and containerd only, as are `ulimits`. */
+  readonly stopSignal?: number;
+  readonly ulimits?: readonly Ulimit[];
   readonly devices?: DeviceGrants | undefined;
   /** That of its sandbox. */
   readonly handler?: string | undefined;

@@ -203,7 +203,7 @@ export class Launcher {
       const program = { args, user, devices, volumes, stagedAt };
       const spec = containerSpecification(id, config, image.config, place, program, host);
       const { pod, attempt, annotations, sandboxId, name, stdin, stdinOnce, tty } = config;
-      const stopSignal = image.config.config?.StopSignal ?? 'SIGTERM';
+      const stopSignal = config.stopSignal?.toString() ?? image.config.config?.StopSignal ?? 'SIGTERM';
       const container = { sandboxId, name, image: config.image, imageId: image.id, stdin, stdinOnce, tty, stopSignal };
       const facts: ContainerMetadata = {
         kind: 'container',

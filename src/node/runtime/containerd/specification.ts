@@ -1,4 +1,6 @@
 /** Pure: what a sandbox or a container of ours is in the words of the OCI runtime specification. */
+import { ulimitsOf } from '../open-files.js';
+import type { Ulimit } from '../runtime.js';
 import { podCgroupOf } from '../pod-cgroups.js';
 import type { CgroupLimits, ContainerConfig, Mount, ProcessUser, SandboxConfig } from '../runtime.js';
 import type { ImageConfig } from './manifests.js';
@@ -277,7 +279,7 @@ export function containerSpecification(
   host: Host,
 ): object {
   const { privileged } = config;
-  const { openFiles } = host;
+  const rlimits = ulimitsOf(config.ulimits, host.openFiles).map(rlimitOf);
   const capabilities = capabilitiesOf(config, host.capabilities);
   const seccomp = securityOf(config, capabilities);
   const appArmor = privileged ? 'unconfined' : (config.appArmor ?? host.appArmor);
@@ -298,7 +300,7 @@ export function containerSpecification(
       cwd: config.workingDir ?? (image.config?.WorkingDir || '/'),
       // For every user: the kernel clears them at exec for all but root, but under no_new_privs a file's capabilities need them.
       capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
-      ...(openFiles === undefined ? {} : { rlimits: [{ type: 'RLIMIT_NOFILE', soft: openFiles, hard: openFiles }] }),
+      ...(rlimits.length > 0 ? { rlimits } : {}),
       noNewPrivileges: config.noNewPrivileges,
       oomScoreAdj: Math.max(config.resources.oomScoreAdj, host.lowestOomScore),
       ...(appArmor === undefined || appArmor === 'unconfined' ? {} : { apparmorProfile: appArmor }),
@@ -362,4 +364,10 @@ export function sandboxSpecification(
       readonlyPaths: READ_ONLY,
     },
   };
+}
+
+/** JSON numbers cannot hold RLIM_INFINITY, and nothing reaches the largest that they can. */
+function rlimitOf({ name, soft, hard }: Ulimit) {
+  const amount = (value: number) => (value < 0 ? Number.MAX_SAFE_INTEGER : value);
+  return { type: `RLIMIT_${name.toUpperCase()}`, soft: amount(soft), hard: amount(hard) };
 }

@@ -1,4 +1,5 @@
 /** Pure: what a sandbox or a container of ours is in the words of `POST /containers/create` (API 1.41 and later). */
+import { ulimitsOf } from '../open-files.js';
 import { podCgroupOf } from '../pod-cgroups.js';
 import {
   RuntimeError,
@@ -156,7 +157,7 @@ export function containerSpecification(
   setting: ContainerSetting,
 ): object {
   const { resources } = config;
-  const { openFiles } = setting;
+  const ulimits = ulimitsOf(config.ulimits, setting.openFiles).map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard }));
   const granted = engineDevices(config.devices, setting.features);
   const start = 'start' in place ? place.start : undefined;
   return {
@@ -168,6 +169,7 @@ export function containerSpecification(
     ...(config.user === undefined ? {} : { User: config.user }),
     Env: config.env.map(([name, value]) => `${name}=${value}`),
     Labels: { ...containerLabels(config, setting.scope), ...(start ? { [LABEL.start]: start.directory } : {}) },
+    ...(config.stopSignal === undefined ? {} : { StopSignal: String(config.stopSignal) }),
     OpenStdin: config.stdin,
     StdinOnce: config.stdinOnce,
     Tty: config.tty,
@@ -191,7 +193,7 @@ export function containerSpecification(
       ...limitsOf(resources),
       ...('id' in place && place.cgroupParent ? { CgroupParent: place.cgroupParent } : groupOf(setting.features)),
       OomScoreAdj: Math.max(resources.oomScoreAdj, setting.lowestOomScore),
-      ...(openFiles === undefined ? {} : { Ulimits: [{ Name: 'nofile', Soft: openFiles, Hard: openFiles }] }),
+      ...(ulimits.length > 0 ? { Ulimits: ulimits } : {}),
       Privileged: config.privileged,
       ReadonlyRootfs: config.readOnlyRootfs,
       CapAdd: config.addCapabilities.map(capability),

@@ -34,11 +34,12 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
   let files: FileTable;
   let created: ContainerConfig[];
 
-  async function start(): Promise<void> {
+  async function start(bootId = 'first boot'): Promise<void> {
     const deps = { client, runtime, clock, random: seededRandom(2), log: silentLogger };
     const dns = { servers: [], searches: [], options: [] };
     const context = {
       nodeName: 'a',
+      bootId,
       hostIps: ['192.0.2.1'],
       clusterDns: { servers: ['10.96.0.10'], domain: 'cluster.local' },
       hostDns: dns,
@@ -102,6 +103,36 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       await client.create<Pod>(PODS, { metadata, spec: { nodeName: 'a', containers: [container('web')], ...spec } });
       await pass();
     }
+
+    it('leaves a container stopped after an exit with 0, but not after a failure or a reboot', async () => {
+      programs = ({ attempt }) => ({ exitAfterMs: 1_000, exitCode: attempt === 0 ? 1 : 0 });
+      await annotated({ 'skein.dev/restart': 'on-failure' });
+      await pass(40);
+      assert.deepEqual([created.length, statusOf().state?.terminated?.exitCode, pod().status?.phase], [2, 0, 'Running']);
+      await stop();
+      await start();
+      await pass(20);
+      assert.equal(created.length, 2);
+      await stop();
+      await start('next boot');
+      await pass(20);
+      assert.equal(created.length, 3);
+    });
+
+    it('gives each container its stop signal and limits, and priorities only with SYS_NICE', async () => {
+      const annotations = {
+        'skein.dev/stop-signal.web': 'SIGRTMIN+3',
+        'skein.dev/ulimits': 'nofile=1024:4096,memlock=-1:-1',
+        'skein.dev/ulimits.greedy': 'rtprio=99:99',
+      };
+      await annotated(annotations, { containers: [container('web'), container('greedy')] });
+      const ulimits = [
+        { name: 'nofile', soft: 1024, hard: 4096 },
+        { name: 'memlock', soft: -1, hard: -1 },
+      ];
+      assert.deepEqual(created.map((one) => [one.stopSignal, one.ulimits]), [[37, ulimits]]);
+      assert.match(statusOf(1).state?.waiting?.message ?? '', /rtprio needs the capability SYS_NICE/);
+    });
 
     it('reports an image without running it', async () => {
       await annotated({ 'skein.dev/inspect-image': 'true' });

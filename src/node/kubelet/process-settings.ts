@@ -1,0 +1,23 @@
+/** The stop signal and resource limits that a pod's annotations give a container. */
+import { containerAnnotation, mayHaveUlimit, signalNumberOf, STOP_SIGNAL, ULIMIT_NAMES, ULIMITS } from '../../api/docker-annotations.js';
+import type { Container, Pod } from '../../api/types/core-v1.js';
+import type { ContainerConfig, Ulimit } from '../runtime/runtime.js';
+import { ContainerConfigError } from './environment.js';
+
+function ulimitOf(text: string, { securityContext }: Container): Ulimit {
+  const [, name = '', soft, hard] = /^([a-z]{1,10})=(-1|\d{1,15}):(-1|\d{1,15})$/.exec(text.trim()) ?? [];
+  if (!ULIMIT_NAMES.includes(name))
+    throw new ContainerConfigError(`${ULIMITS}: ${JSON.stringify(text.slice(0, 60))} is not a limit such as nofile=1024:4096`);
+  if (!mayHaveUlimit(name, securityContext)) throw new ContainerConfigError(`${ULIMITS}: ${name} needs the capability SYS_NICE`);
+  return { name, soft: Number(soft), hard: Number(hard) };
+}
+
+/** Throws {@link ContainerConfigError}. */
+export function processSettings({ metadata }: Pod, spec: Container): Pick<ContainerConfig, 'stopSignal' | 'ulimits'> {
+  const [signal, limits] = [STOP_SIGNAL, ULIMITS].map((key) => containerAnnotation(metadata, key, spec.name));
+  const stopSignal = signal === undefined ? undefined : signalNumberOf(signal);
+  if (signal !== undefined && stopSignal === undefined)
+    throw new ContainerConfigError(`${STOP_SIGNAL}: ${JSON.stringify(signal.slice(0, 60))} is not a signal`);
+  const ulimits = limits?.split(',', ULIMIT_NAMES.length).map((text) => ulimitOf(text, spec));
+  return { ...(stopSignal === undefined ? {} : { stopSignal }), ...(ulimits && { ulimits }) };
+}
