@@ -100,6 +100,13 @@ export function choose(candidates: readonly Candidate[]): EndpointState[] {
   return chosen.map(({ ip, port, local }) => ({ ip, port, local }));
 }
 
+/** The same, but those that are not ready rather than none. */
+export function chooseAny(candidates: readonly Candidate[]): EndpointState[] {
+  const chosen = choose(candidates);
+  if (chosen.length > 0) return chosen;
+  return candidates.filter(({ terminating }) => !terminating).map(({ ip, port, local }) => ({ ip, port, local }));
+}
+
 /**
  * The ready endpoints that are hinted for this node, else those for its zone, else all candidates. Hints of a kind count only when every
  * ready endpoint has them: while they are being added or removed, a few endpoints would get all the traffic.

@@ -16,7 +16,7 @@ import {
   type IpFamily,
   type IpNetwork,
 } from '../../base/ip-address.js';
-import { ALL_PORTS } from '../../api/docker-annotations.js';
+import { ALL_PORTS, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
 import { keyOf } from '../../api/object.js';
 import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
@@ -24,6 +24,7 @@ import type { Pod, Service, ServicePort } from '../../api/types/core-v1.js';
 import {
   candidatesOf,
   choose,
+  chooseAny,
   isNodeLoopback,
   nearest,
   type Candidate,
@@ -215,6 +216,7 @@ export function servicePorts(
   const name = keyOf(service);
   const internalLocal = spec.internalTrafficPolicy === 'Local';
   const externalLocal = (external || (spec.externalIPs ?? []).length > 0) && spec.externalTrafficPolicy === 'Local';
+  const isPublished = service.metadata.annotations?.[PUBLISHED_PORTS] === 'true';
   const byAgents = internalLocal && slices.some(({ metadata }) => metadata.labels?.[MANAGED_BY] === SERVED_BY_AGENTS);
   const externalIps = addressesOf(spec.externalIPs ?? [], family, 'external IP', report);
   const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, report);
@@ -233,8 +235,10 @@ export function servicePorts(
     });
   const listed = ports.map((port): ServicePortState => {
     const candidates = candidatesFor(port);
-    const cluster = choose(nearest(candidates, nodeName, zone));
-    const local = internalLocal || externalLocal ? choose(candidates.filter((endpoint) => endpoint.local)) : [];
+    const cluster = isPublished ? chooseAny(candidates) : choose(nearest(candidates, nodeName, zone));
+    const here = candidates.filter((endpoint) => endpoint.local);
+    const local =
+      internalLocal || externalLocal ? choose(here) : isPublished ? cluster.filter((endpoint) => endpoint.local) : [];
     return {
       name: port.name ? `${name}:${port.name}` : name,
       protocol: port.protocol ?? 'TCP',
@@ -245,7 +249,7 @@ export function servicePorts(
       loadBalancerIps,
       sourceRanges,
       affinitySeconds,
-      externalLocal,
+      externalLocal: externalLocal || (isPublished && !internalLocal && local.length > 0),
       internalLocal,
       cluster,
       local,
@@ -260,8 +264,7 @@ export function servicePorts(
 
 /** Their rules follow those of the listed ports, so they also take what these cannot serve while no pod is ready. */
 function otherPorts(service: string, clusterIp: IpAddress, candidates: readonly Candidate[]): ServicePortState[] {
-  const serving = choose(candidates);
-  const chosen = serving.length > 0 ? serving : candidates.filter(({ terminating }) => !terminating);
+  const chosen = chooseAny(candidates);
   const cluster = [...new Map(chosen.map(({ ip, local }) => [ip, { ip, port: ANY_PORT, local }])).values()];
   return (['TCP', 'UDP'] as const).map((protocol) => ({
     // No port's name has a dot.

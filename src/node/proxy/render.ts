@@ -14,7 +14,7 @@
  * did, the small set of common chains.
  */
 import { createHash } from 'node:crypto';
-import { hostNetwork, ipFamilyOf, requireNetwork, type IpAddress } from '../../base/ip-address.js';
+import { hostNetwork, ipFamilyOf, requireNetwork, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import { atOnce, type Steps } from '../../base/steps.js';
 import { ipt, iptablesComment as comment, type Iptables } from '../../host/network-languages.js';
 import {
@@ -392,10 +392,13 @@ function renderExternal(
 function hostPortRules(port: HostPortState, options: RenderOptions): Iptables[] {
   const note = comment(`${port.pod} hostport ${port.hostPort}`);
   const to = ipt`${match(port.protocol, port.hostPort)}${port.hostIp ? ipt` -d ${hostNetwork(port.hostIp)}` : NOTHING}`;
+  // With route_localnet on, a neighbour can send packets to 127.0.0.1 too.
+  const isLoopback = port.hostIp !== '' && specialRangeOf(port.hostIp) === 'loopback';
+  const from = isLoopback ? ipt` -m addrtype --src-type LOCAL` : NOTHING;
   return [
     ipt`${note} ${to} -s ${hostNetwork(port.podIp)} -j KUBE-MARK-MASQ`,
     ...(options.localhostNodePorts && !options.ipv6 ? [ipt`${note} ${to} -s 127.0.0.1/32 -j KUBE-MARK-MASQ`] : []),
-    ipt`${note} ${to} -j DNAT --to-destination ${socket(port.podIp, port.containerPort)}`,
+    ipt`${note} ${to}${from} -j DNAT --to-destination ${socket(port.podIp, port.containerPort)}`,
   ];
 }
 
