@@ -107,6 +107,7 @@ export function createKubelet(deps: NodeKubeletDeps, settings: NodeKubeletSettin
         ...(settings.security ? { security: settings.security } : {}),
         // The second is where Kubernetes' guides and operators put them.
         seccompDirectories: [join(settings.root, 'seccomp'), '/var/lib/kubelet/seccomp'],
+        bootId: machine.bootId,
         memoryCapacityBytes: machine.memoryBytes,
         allocatable: {
           cpu: machine.cpus,

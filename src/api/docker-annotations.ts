@@ -47,11 +47,16 @@ const [RTMIN, RTMAX] = [34, 64];
 export function signalNumberOf(text: string): number | undefined {
   const name = text.toUpperCase().replace(/^SIG/, '');
   const [, end, offset = 0] = /^RT(MIN|MAX)([+-]\d{1,2})?$/.exec(name) ?? [];
-  const number = end ? (end === 'MIN' ? RTMIN : RTMAX) + Number(offset) : /^\d{1,2}$/.test(name) ? Number(name) : SIGNALS.split(' ').indexOf(name) + 1;
+  const number = end
+    ? (end === 'MIN' ? RTMIN : RTMAX) + Number(offset)
+    : /^\d{1,2}$/.test(name)
+      ? Number(name)
+      : SIGNALS.split(' ').indexOf(name) + 1;
   return number >= 1 && number <= RTMAX ? number : undefined;
 }
 
-export const ULIMIT_NAMES = 'as core cpu data fsize locks memlock msgqueue nice nofile nproc rss rtprio rttime sigpending stack'.split(' ');
+export const ULIMIT_NAMES =
+  'as core cpu data fsize locks memlock msgqueue nice nofile nproc rss rtprio rttime sigpending stack'.split(' ');
 
 /** These limits let a process take the CPU from all others, so a container needs the capability SYS_NICE for them. */
 export const mayHaveUlimit = (name: string, context: SecurityContext | undefined): boolean =>

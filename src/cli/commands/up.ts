@@ -135,7 +135,8 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   await rollOut(client, { translation, changes, existing, timeoutMs }, flags, context);
   await client.remove(changes.obsolete, timeoutMs);
   context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
-  for (const line of summaryOf(whole, await client.running())) context.stdout.write(`    ${printable(line)}\n`);
+  for (const line of summaryOf(whole, await client.running(), await client.pods()))
+    context.stdout.write(`    ${printable(line)}\n`);
 }
 
 async function stateOf(client: ProjectClient) {

@@ -1,6 +1,7 @@
 /** What `up` would change, as the server says after a dry run of every object. */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
+import { FILE_PART } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../../compose/translate/claims.js';
@@ -106,15 +107,19 @@ function contentsOf(workload: KubeObject, objects: ReadonlyMap<string, KubeObjec
     const { data, binaryData } = (objects.get(`${kind}/${name}`) ?? {}) as ConfigMap;
     return new Map(Object.entries({ ...data, ...binaryData }));
   };
-  const { containers: [container] = [], volumes = [] } = templateOf(workload)?.spec ?? {};
+  const { volumes = [] } = templateOf(workload)?.spec ?? {};
   const contents = new Map<string, string | undefined>();
-  for (const [name, value] of dataOf('secret', container?.envFrom?.[0]?.secretRef?.name))
-    contents.set(`variable ${name}`, value);
-  for (const { name, mountPath, subPath } of container?.volumeMounts ?? []) {
-    for (const { secret, configMap } of volumes.find((one) => one.name === name)?.projected?.sources ?? []) {
-      const data = secret ? dataOf('secret', secret.name) : dataOf('configmap', configMap?.name);
-      for (const { key, path, mode } of (secret ?? configMap)?.items ?? []) {
-        contents.set(`file ${subPath ? mountPath : `${mountPath}/${path}`}`, `${mode} ${data.get(key)}`);
+  for (const container of containersOf(workload)) {
+    const owner = container.name === serviceOf(workload) ? '' : ` of ${container.name}`;
+    for (const [name, value] of dataOf('secret', container.envFrom?.[0]?.secretRef?.name))
+      contents.set(`variable ${name}${owner}`, value);
+    for (const { name, mountPath, subPath } of container.volumeMounts ?? []) {
+      for (const { secret, configMap } of volumes.find((one) => one.name === name)?.projected?.sources ?? []) {
+        const data = secret ? dataOf('secret', secret.name) : dataOf('configmap', configMap?.name);
+        for (const { key, path, mode } of (secret ?? configMap)?.items ?? []) {
+          const file = `file ${subPath ? mountPath : `${mountPath}/${path.split(FILE_PART, 1)[0]}`}${owner}`;
+          contents.set(file, `${contents.get(file)} ${mode} ${data.get(key)}`);
+        }
       }
     }
   }

@@ -7,9 +7,11 @@ import { isReady } from '../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Pod, PodSpec } from '../../api/types/core-v1.js';
 import { safeSuffix, systemRandom } from '../../base/random.js';
+import { sameJson } from '../../base/same-json.js';
 import { present } from '../../compose/translate/draft.js';
-import type { ImageWish, KnownImage } from '../../compose/translate/images.js';
+import type { ImageWish } from '../../compose/translate/images.js';
 import { objectName, PROJECT_LABEL } from '../../compose/translate/names.js';
+import type { KnownImage } from '../../compose/translate/options.js';
 import type { Translation } from '../../compose/translate/translate.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
@@ -47,13 +49,17 @@ export function planInspections(
       nodes.size > 0
         ? Array.from(nodes, (nodeName) => ({ nodeName }))
         : [{ affinity: pod.affinity, nodeSelector: pod.nodeSelector }];
+    // A machine that forbids them rejects this pod as it would the service's.
+    const { sysctls } = pod.securityContext ?? {};
+    const hasNewSysctls =
+      sysctls && !pods.some((one) => isReady(one) && sameJson(one.spec?.securityContext?.sysctls, sysctls));
     return images.flatMap((wish): Inspection[] => {
       const { service, reference, pull } = wish;
       const isAsked =
         pull === 'always' || (pullsAll && pull !== 'never') || reference.startsWith(`${CLUSTER_REGISTRY}/`);
       const isPulled = isAsked && !reference.includes('@');
       const before = known.get(service);
-      if (before?.reference === reference && before.settings && !isPulled) return [];
+      if (before?.reference === reference && before.settings && !isPulled && !hasNewSysctls) return [];
       const own = containersOf(workload).find(({ name }) => name === objectName(service));
       const { cpu, memory } = own?.resources?.limits ?? {};
       const container = {
@@ -107,7 +113,7 @@ export function knownAfter(
 ): KnownImage {
   const { reference } = wish;
   const isSame = before?.reference === reference && before.id === report.id;
-  const isPinned = isSame ? before.isPinned : isPulled && report.id.includes('@');
+  const isPinned = isSame && wish.pull !== 'always' ? before.isPinned : isPulled && report.id.includes('@');
   return { reference, isPinned, id: report.id, settings: report.settings ?? before?.settings };
 }
 

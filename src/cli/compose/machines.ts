@@ -41,7 +41,9 @@ export async function readMachines(client: ProjectClient): Promise<Machines> {
 
 /** Services that are gone stay in the record: their paths may come back under another name. */
 export async function recordHomes(client: ProjectClient, before: readonly Home[], now: readonly Home[]): Promise<void> {
-  const others = before.filter(({ service }) => now.every((one) => one.service !== service));
+  const isSuperseded = ({ service, paths }: Home) =>
+    now.some((one) => one.service === service && (one.paths.length > 0 || paths.length === 0));
+  const others = before.filter((home) => !isSuperseded(home));
   const homes = [...now, ...others].slice(0, MAX_HOMES);
   if (!sameJson(homes, before))
     await client.apply({ ...recordOf(client), data: { homes: JSON.stringify(homes) } } as ConfigMap);

@@ -1,4 +1,5 @@
 /** How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by the nodes' timestamps. */
+import { RESTART } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -28,8 +29,16 @@ const STUCK_MS = 20_000;
 const BACKGROUND_MS = 10_000;
 const STUCK = /^(ErrImage|ImagePull|InvalidImageName|CreateContainer|RunContainerError)/;
 
-const statusOf = (pod: Pod) => pod.status?.containerStatuses?.[0];
-export const restartsOf = (pod: Pod): number => statusOf(pod)?.restartCount ?? 0;
+const statusesOf = ({ status }: Pod) => [
+  ...(status?.initContainerStatuses ?? []),
+  ...(status?.containerStatuses ?? []),
+];
+/** Of the container that holds the pod up. */
+export const statusOf = (pod: Pod) => statusesOf(pod).find(({ ready }) => !ready) ?? statusesOf(pod)[0];
+export const restartsOf = (pod: Pod): number => Math.max(0, ...statusesOf(pod).map(({ restartCount }) => restartCount));
+/** It has exited with 0, and the kubelet leaves it so. */
+export const isStopped = (pod: Pod): boolean =>
+  pod.metadata.annotations?.[RESTART] !== undefined && statusOf(pod)?.state?.terminated?.exitCode === 0;
 const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
 const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;
 
@@ -38,7 +47,7 @@ export function rejectionText({ spec, status }: Pod): string {
   const text = status?.message ?? 'it failed';
   if (status?.reason !== 'SysctlForbidden') return text;
   const names = spec?.securityContext?.sysctls?.map(({ name }) => name).join(',');
-  return `${text}; start the agent of ${spec?.nodeName} with --allowed-unsafe-sysctls ${names}, and those of the other machines that may run it`;
+  return `${text}; start the agent of ${spec?.nodeName} with --allowed-unsafe-sysctls ${names}, and those of all machines that its placement allows`;
 }
 
 function exitText(pod: Pod | undefined): string {
@@ -51,7 +60,8 @@ function exitText(pod: Pod | undefined): string {
 
 function waitingText(pod: Pod): string {
   const { waiting, running } = statusOf(pod)?.state ?? {};
-  const probe = pod.spec?.containers[0]?.startupProbe;
+  const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
+  const probe = containers.find(({ name }) => name === statusOf(pod)?.name)?.startupProbe;
   if (running)
     return probe?.tcpSocket
       ? `waiting for port ${probe.tcpSocket.port}`
@@ -130,6 +140,7 @@ export class ProgressJudge {
   private failureOf(pod: Pod, isOfJob: boolean, nowMs: number): string | undefined {
     const { earlier, maxRestarts, unhealthySeconds } = this.expected;
     if (pod.status?.phase === 'Failed') return this.isNew(pod) && !isOfJob ? exitText(pod) : undefined;
+    if (this.isNew(pod) && isStopped(pod) && pod.spec?.containers[0]?.startupProbe) return exitText(pod);
     const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid ?? '') ?? 0);
     if (restarts >= maxRestarts && !isReady(pod)) return `${exitText(pod)}, and was restarted ${restarts} times`;
     const { waiting, running } = statusOf(pod)?.state ?? {};

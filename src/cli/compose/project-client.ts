@@ -88,10 +88,10 @@ export class ProjectClient {
   }
 
   /** Empty when there is none to be had. */
-  async logTail(pod: string, previous: boolean): Promise<string> {
+  async logTail(pod: string, container: string, previous: boolean): Promise<string> {
     const request = {
       path: pathOf(resources.PODS, this.namespace, pod, 'log'),
-      query: { tailLines: 10, limitBytes: 4096, previous },
+      query: { container, tailLines: 10, limitBytes: 4096, previous },
     };
     try {
       return Buffer.concat((await (await this.client.connection.stream(request)).toArray()) as Buffer[]).toString();

@@ -6,10 +6,10 @@ import { identityOf, type ServicePlan, type Translation } from '../../compose/tr
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { printable } from '../printers/printable.js';
-import { hasFailed, isData, isOutdatedClaim, serviceOf, templateOf, type Changes } from './changes.js';
+import { containersOf, hasFailed, isData, isOutdatedClaim, serviceOf, templateOf, type Changes } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
 import { Journal } from './journal.js';
-import { ProgressJudge, restartsOf, type Progress, type Stage } from './progress.js';
+import { isStopped, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
 import { isClaim, isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
 
 const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
@@ -31,9 +31,10 @@ export interface RolloutPlan {
 
 /** Claims and host paths that a workload writes to. */
 function storageOf(workload: KubeObject | undefined): string[] {
-  const { containers: [container] = [], volumes = [] } = (workload && templateOf(workload)?.spec) ?? {};
+  const { volumes = [] } = (workload && templateOf(workload)?.spec) ?? {};
+  const mounts = containersOf(workload).flatMap(({ volumeMounts = [] }) => volumeMounts);
   return volumes
-    .filter(({ name }) => container?.volumeMounts?.some((mount) => mount.name === name && !mount.readOnly))
+    .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly))
     .flatMap(
       ({ persistentVolumeClaim, hostPath, nfs }) =>
         persistentVolumeClaim?.claimName ?? hostPath?.path ?? nfs?.path ?? [],
@@ -55,7 +56,10 @@ export function predecessorsOf(
     const next = translation.services.find((one) => identityOf(one.workload) === identityOf(other))?.workload;
     if (!next && !changes.obsolete.includes(other)) return false;
     const handedOver = storageOf(other).filter((one) => !storageOf(next).includes(one));
-    return serviceOf(other) === serviceOf(workload) || handedOver.some((one) => storage.includes(one));
+    // A service may join another's pod, or leave it.
+    const namesOf = (one: KubeObject | undefined) => containersOf(one).map(({ name }) => name);
+    const isMoving = namesOf(other).some((name) => namesOf(workload).includes(name) && !namesOf(next).includes(name));
+    return serviceOf(other) === serviceOf(workload) || isMoving || handedOver.some((one) => storage.includes(one));
   });
 }
 
@@ -179,6 +183,11 @@ export class Rollout {
       // A service whose turn has passed would not be created again otherwise.
       if (successor && this.judges.has(successor.name)) await this.apply([successor.workload]);
     }
+    // As in Docker, up starts a service again that has stopped.
+    const stopped = change
+      ? []
+      : (await this.client.pods()).filter((pod) => serviceOf(pod) === serviceOf(workload) && isStopped(pod));
+    await this.client.remove(stopped, this.plan.timeoutMs);
     const maxRestarts = change && !change.live ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
     this.judges.set(service.name, new ProgressJudge({ ...service, maxRestarts, earlier: await this.restartCounts() }));
     await this.apply([...objects, workload]);
@@ -238,8 +247,9 @@ export class Rollout {
             : kind !== 'Pod' && of.startsWith(workload.metadata.name ?? ''),
       )
       .map(({ reason, message = '' }) => `${reason}: ${message.trim()}`);
-    const isBetweenRuns = pod?.status?.containerStatuses?.[0]?.state?.waiting !== undefined;
-    const log = pod ? await this.client.logTail(pod.metadata.name ?? '', isBetweenRuns) : '';
+    const status = pod && statusOf(pod);
+    const isBetweenRuns = status?.state?.waiting !== undefined;
+    const log = pod && status ? await this.client.logTail(pod.metadata.name ?? '', status.name, isBetweenRuns) : '';
     const lines = [
       ...[...new Set(events)].slice(-3),
       ...log

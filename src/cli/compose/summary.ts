@@ -1,27 +1,41 @@
 /** What `up` says of a project that runs: its addresses and volumes. */
 import type { KubeObject } from '../../api/object.js';
-import type { Service } from '../../api/types/core-v1.js';
-import { objectName } from '../../compose/translate/names.js';
-import type { Translation } from '../../compose/translate/translate.js';
-import { claimText, serviceOf } from './changes.js';
+import type { Pod, Service } from '../../api/types/core-v1.js';
+import { objectName, SERVICE_LABEL } from '../../compose/translate/names.js';
+import type { ServicePlan, Translation } from '../../compose/translate/translate.js';
+import { claimText, containersOf, serviceOf } from './changes.js';
 import { isClaim } from './project-client.js';
 
-function addressesOf({ services }: Translation, live: readonly KubeObject[]): string[] {
-  return services.flatMap(({ name, urls }) => {
-    const own = live.filter((one) => one.kind === 'Service' && serviceOf(one) === objectName(name)) as Service[];
-    const ports = own.flatMap(({ spec, status }) => {
-      const ips = [
-        ...(spec?.externalIPs ?? []),
-        ...(status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []),
-      ];
-      if (spec?.type === 'ClusterIP' && ips.length === 0) return [];
-      const where = spec?.type === 'NodePort' ? 'every node' : ips.join(', ') || 'no address yet';
-      return [
-        `${spec?.ports?.map(({ nodePort, port, protocol }) => `${nodePort ?? port}/${protocol}`).join(', ')} at ${where}`,
-      ];
-    });
-    return [...urls, ...ports].map((text) => `${name}: ${text}`);
-  });
+function publishedAt({ spec, status }: Service, pods: readonly Pod[]): string[] {
+  const ips = [...(spec?.externalIPs ?? []), ...(status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? [])];
+  if (spec?.type === 'ClusterIP' && ips.length === 0) return [];
+  const ports = spec?.ports?.map(({ nodePort, port, protocol }) => `${nodePort ?? port}/${protocol}`).join(', ');
+  const hosts = [...new Set(pods.flatMap((pod) => pod.status?.hostIPs?.map(({ ip }) => ip) ?? []))];
+  const isOnAll = spec?.type === 'NodePort';
+  const direct = isOnAll ? hosts : ips.filter((ip) => hosts.includes(ip));
+  const others = isOnAll ? ['the other nodes'] : ips.filter((ip) => !hosts.includes(ip));
+  if (direct.length === 0) return [`${ports} at ${isOnAll ? 'every node' : ips.join(', ') || 'no address yet'}`];
+  const isForwarded = others.length > 0 && spec?.externalTrafficPolicy !== 'Local';
+  const more = isForwarded ? `; also at ${others.join(', ')}, where the service does not see the client's address` : '';
+  return [`${ports} at ${direct.join(', ')}${more}`];
+}
+
+function addressesOf(
+  { name, urls, workload }: ServicePlan,
+  live: readonly KubeObject[],
+  allPods: readonly Pod[],
+): string[] {
+  const pods = allPods.filter(
+    (pod) => serviceOf(pod) === objectName(name) && pod.status?.phase === 'Running' && !pod.metadata.deletionTimestamp,
+  );
+  const services = (live.filter(({ kind }) => kind === 'Service') as Service[]).filter(
+    ({ spec }) => spec?.selector?.[SERVICE_LABEL] === objectName(name),
+  );
+  const nodes = [...new Set(pods.map(({ spec }) => spec?.nodeName))].join(', ');
+  const local = containersOf(workload)
+    .flatMap(({ ports = [] }) => ports)
+    .map(({ hostPort, protocol, hostIP }) => `${hostPort}/${protocol} at ${hostIP} on ${nodes || 'its machine'}`);
+  return [...urls, ...services.flatMap((one) => publishedAt(one, pods)), ...local].map((text) => `${name}: ${text}`);
 }
 
 function volumesOf({ claims }: Translation, live: readonly KubeObject[]): string[] {
@@ -34,7 +48,13 @@ function volumesOf({ claims }: Translation, live: readonly KubeObject[]): string
   });
 }
 
-export const summaryOf = (translation: Translation, live: readonly KubeObject[]): string[] => [
-  ...addressesOf(translation, live),
-  ...volumesOf(translation, live),
-];
+export function summaryOf(translation: Translation, live: readonly KubeObject[], pods: readonly Pod[]): string[] {
+  const restarted = translation.services.filter((one) => !one.hasRestartPolicy).map(({ name }) => name);
+  return [
+    ...translation.services.flatMap((service) => addressesOf(service, live, pods)),
+    ...volumesOf(translation, live),
+    ...(restarted.length > 0
+      ? [`restarted after a failure, although Docker would need restart for that: ${restarted.join(', ')}`]
+      : []),
+  ];
+}

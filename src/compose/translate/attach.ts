@@ -25,10 +25,10 @@ export function attach(draft: Draft, source: Source, placement: Placement): stri
   const [volumes, mounts] = [(draft.pod.volumes ??= []), (draft.container.volumeMounts ??= [])];
   if (mounts.length >= MAX_MOUNTS) throw draft.service.error(`it has more than ${MAX_MOUNTS} mounts`);
   const claim = source.persistentVolumeClaim?.claimName;
+  // Services in one pod may mount different things at the same path.
+  const place = draft.host ? [draft.key, placement.mountPath] : placement.mountPath;
   const name =
-    claim === undefined
-      ? `${objectName(placement.mountPath)}-${shortHash(placement.mountPath).slice(0, 4)}`
-      : objectName(claim);
+    claim === undefined ? `${objectName(placement.mountPath)}-${shortHash(place).slice(0, 4)}` : objectName(claim);
   if (!volumes.some((one) => one.name === name)) volumes.push({ name, ...source });
   mounts.push({ name, ...placement });
   if (outlivesPod(source) && !placement.readOnly) draft.isExclusive = true;

@@ -71,6 +71,11 @@ export class Claims {
     });
   }
 
+  /** For a claim that another service has asked for. */
+  share(name: string, service: string): void {
+    this.claims.get(name)?.services.add(service);
+  }
+
   /** The directories below a claim's own that this run or an earlier one has mounted from it. May be added to. */
   directoriesOf(name: string): Set<string> {
     const noted = parseNote(this.existing.get(name)?.metadata.annotations?.[DIRECTORIES_ANNOTATION]);

@@ -1,9 +1,11 @@
 /** What a service runs and how it is checked: command, environment, health check and hooks. */
 import { compareText } from '../../base/text-order.js';
+import { AWAITED_PORTS, MAX_AWAITED_PORTS } from '../../api/docker-annotations.js';
 import { configMapKey } from '../../api/names.js';
 import type { LifecycleHandler } from '../../api/types/core-v1.js';
 import { present, type Draft } from './draft.js';
 import type { Field } from './field.js';
+import type { Listening } from './ports.js';
 
 /** The kubelet expands `$(NAME)` and turns `$$` into `$`. */
 const literal = (text: string) => text.replaceAll('$', () => '$$');
@@ -56,33 +58,45 @@ export function addEnvironment(draft: Draft): void {
   if (others.length > 0) draft.container.env = others;
 }
 
+/** A pod would get requests before it listens. Docker waits for no port, so only one that the user has named may hold it back for good. */
+function awaitPorts(draft: Draft, { awaited, isNamed }: Listening): void {
+  const [port] = awaited;
+  if (port === undefined) return;
+  draft.container.startupProbe = { tcpSocket: { port }, periodSeconds: 1, failureThreshold: NEVER };
+  if (!isNamed) draft.podAnnotations[AWAITED_PORTS] = awaited.slice(0, MAX_AWAITED_PORTS).join();
+}
+
 /**
- * Without a health check, a service is ready when `port` accepts connections: otherwise a new pod would get requests before it listens.
- * Returns the seconds after which Docker would call a running container unhealthy.
+ * What `healthcheck` leaves out comes from the image. Its check is not run for a service that nothing reaches or waits for: a worker often
+ * has the image of a web server, and Docker only displays the result. Returns the seconds after which Docker would call a running container
+ * unhealthy.
  */
-export function addProbes({ service, container }: Draft, port: number | undefined): number | undefined {
+export function addProbes(draft: Draft, listening: Listening, isAwaitedHealthy: boolean): number | undefined {
+  const { service, container, run } = draft;
   const check = service.get('healthcheck');
-  const [form, ...words] = check.get('test').texts();
-  if (check.get('disable').flag() || form === 'NONE') {
-    check.skip();
-    return undefined;
-  }
-  if (form === undefined) {
-    if (check.isSet) check.warn("has no effect without test: an image's own HEALTHCHECK is not run");
-    check.skip();
-    if (port === undefined) return undefined;
-    container.startupProbe = { tcpSocket: { port }, periodSeconds: 1, failureThreshold: NEVER };
-    return undefined;
-  }
-  if (words.length === 0 || (form !== 'CMD' && form !== 'CMD-SHELL')) {
+  const matters = check.isSet || isAwaitedHealthy || (!run.isJob && (run.isServer || listening.awaited.length > 0));
+  const image = matters ? draft.image?.settings?.Healthcheck : undefined;
+  const written = check.get('test').texts();
+  const [form, ...words] = written.length > 0 ? written : (image?.Test ?? []);
+  const isOff = check.get('disable').flag() === true || written[0] === 'NONE';
+  const isValid = words.length > 0 && (form === 'CMD' || form === 'CMD-SHELL');
+  if (!isOff && !isValid && written.length > 0)
     throw check.get('test').error('expected NONE, or CMD or CMD-SHELL and a command');
+  if (isOff || !isValid) {
+    const isRead = draft.image?.settings !== undefined;
+    if (isRead && isAwaitedHealthy) service.warn('it has no health check, so it counts as healthy when it is ready');
+    else if (isRead && check.isSet && !isOff) check.warn('has no effect: neither it nor the image has a test');
+    check.skip();
+    if (!isOff && !run.mustFinish) awaitPorts(draft, listening);
+    return undefined;
   }
+  const seconds = (key: string, nanos = 0) => check.get(key).seconds() || Math.ceil(nanos / 1e9);
   const exec = { command: form === 'CMD' ? words : ['/bin/sh', '-c', ...words] };
-  const periodSeconds = check.get('interval').seconds() || 30;
-  const timeoutSeconds = check.get('timeout').seconds() || 30;
-  const failureThreshold = check.get('retries').integer() || 3;
-  const startPeriod = check.get('start_interval').seconds() || 1;
-  container.startupProbe = { exec, periodSeconds: startPeriod, timeoutSeconds, failureThreshold: NEVER };
+  const periodSeconds = seconds('interval', image?.Interval) || 30;
+  const timeoutSeconds = seconds('timeout', image?.Timeout) || 30;
+  const failureThreshold = check.get('retries').integer() || Math.min(image?.Retries ?? 0, NEVER) || 3;
+  const startInterval = seconds('start_interval', image?.StartInterval) || 1;
+  container.startupProbe = { exec, periodSeconds: startInterval, timeoutSeconds, failureThreshold: NEVER };
   container.readinessProbe = { exec, periodSeconds, timeoutSeconds, failureThreshold };
-  return (check.get('start_period').seconds() ?? 0) + failureThreshold * periodSeconds + timeoutSeconds;
+  return seconds('start_period', image?.StartPeriod) + failureThreshold * periodSeconds + timeoutSeconds;
 }

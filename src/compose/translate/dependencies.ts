@@ -1,4 +1,4 @@
-/** `depends_on` and `links`: the order in which `up` starts services. As in Docker, nothing waits when a pod restarts or moves later. */
+/** `depends_on`, `links`, `volumes_from` and `network_mode`: the order in which `up` starts services. As in Docker, nothing waits when a pod restarts or moves later. */
 import { quote } from '../problems.js';
 import type { Context } from './draft.js';
 import type { Field } from './field.js';
@@ -10,9 +10,45 @@ export interface Dependency {
   readonly condition: Condition;
 }
 
-export function dependenciesOf(service: Field, { root, project }: Context): Dependency[] {
+interface Reference {
+  readonly name: string;
+  readonly field: Field;
+}
+
+function serviceOfContainer(container: string, field: Field, { root }: Context): string {
+  const found = root
+    .get('services')
+    .entries()
+    .find(([, service]) => service.get('container_name').text() === container);
+  if (!found) throw field.error(`no service of this project has the container_name ${quote(container)}`);
+  return found[0];
+}
+
+/** The services of `volumes_from`. */
+export const donorsOf = (service: Field, context: Context): Reference[] =>
+  service
+    .get('volumes_from')
+    .items()
+    .map((field) => {
+      const text = field.required().replace(/:r[ow]$/, '');
+      const container = text.startsWith('container:') ? text.slice('container:'.length) : undefined;
+      return { name: container === undefined ? text : serviceOfContainer(container, field, context), field };
+    });
+
+/** The service whose network it joins with `network_mode`. */
+export function networkOwnerOf(service: Field, context: Context): Reference | undefined {
+  const field = service.get('network_mode');
+  const [kind, name] = field.text()?.split(':') ?? [];
+  if (name === undefined || (kind !== 'service' && kind !== 'container')) return undefined;
+  return { name: kind === 'service' ? name : serviceOfContainer(name, field, context), field };
+}
+
+export function dependenciesOf(service: Field, context: Context): Dependency[] {
+  const { root, project } = context;
   const services = root.get('services');
+  const implied = [networkOwnerOf(service, context) ?? [], donorsOf(service, context)].flat();
   const wanted = [
+    ...implied.map((one) => ({ ...one, isLink: true })),
     ...service
       .get('links')
       .items()
@@ -34,9 +70,6 @@ export function dependenciesOf(service: Field, { root, project }: Context): Depe
       throw field.error(
         `the service ${quote(name)} ${project.disabled.has(name) ? 'is in a profile that is not enabled' : 'is not defined'}`,
       );
-    }
-    if (written === 'service_healthy' && !services.get(name).has('healthcheck')) {
-      field.warn(`${name} has no healthcheck, and its image's is not run; it counts as healthy when it is ready`);
     }
     return [{ service: name, condition: written ?? 'service_started' }];
   });

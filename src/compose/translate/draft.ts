@@ -6,9 +6,8 @@ import type { Project } from '../read/project.js';
 import type { Claims } from './claims.js';
 import type { Data } from './data-names.js';
 import type { Field } from './field.js';
-import type { KnownImage } from './images.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from './names.js';
-import type { TranslateOptions } from './options.js';
+import type { KnownImage, TranslateOptions } from './options.js';
 import type { Run } from './run.js';
 
 export interface Context {
@@ -41,6 +40,8 @@ export class Draft {
   readonly unnamedPaths: string[] = [];
   /** Its placement constraints. */
   readonly constraints: NodeSelectorRequirement[] = [];
+  /** The services that run in its pod, in the order in which they start. */
+  readonly guests: Draft[] = [];
   private numbered = 0;
 
   constructor(
@@ -48,12 +49,19 @@ export class Draft {
     readonly service: Field,
     readonly context: Context,
     readonly run: Run,
+    /** The service in whose pod it runs, if that is not its own. */
+    readonly host?: Draft,
   ) {
     this.name = objectName(key);
     this.labels = { [PROJECT_LABEL]: objectName(context.project.name), [SERVICE_LABEL]: this.name };
     this.container = { name: this.name };
     // Service variables such as POSTGRES_PORT=tcp://… break many images, and a token would be mounted over /run/secrets.
     this.pod = { containers: [this.container], enableServiceLinks: false, automountServiceAccountToken: false };
+  }
+
+  /** The labels of its pods. */
+  get selector(): Readonly<Record<string, string>> {
+    return (this.host ?? this).labels;
   }
 
   metadata(name = this.name, annotations: Record<string, string> = {}) {

@@ -1,18 +1,12 @@
 /** The image of a service, and what `up` has found out about it. That is recorded on the workload, so that it is asked once. */
-import { parseImageReport, type ImageReport } from '../../api/image-settings.js';
+import { parseImageReport } from '../../api/image-settings.js';
 import type { KubeObject } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Build } from './builds.js';
 import type { Draft } from './draft.js';
 import { IMAGES_ANNOTATION, objectName, parseNote } from './names.js';
-
-export interface KnownImage extends ImageReport {
-  /** As the service names it. */
-  readonly reference: string;
-  /** `id` is a registry's digest, and pods name that: they keep this image when the tag moves, and a rollback returns to it. */
-  readonly isPinned: boolean;
-}
+import type { KnownImage } from './options.js';
 
 /** By service. */
 export function recordedImages(objects: readonly KubeObject[]): Map<string, KnownImage> {

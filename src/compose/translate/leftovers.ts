@@ -8,11 +8,10 @@ const ADDRESSES = 'pods get their addresses from the cluster; use service names'
 const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, keys: string])[] = [
   ['the node keeps and rotates logs', 'services.*', 'logging'],
   ['it is for development with Docker Compose', 'services.*', 'develop attach'],
-  ['the STOPSIGNAL of the image is sent, else SIGTERM', 'services.*', 'stop_signal'],
   [
     TUNING,
     'services.*',
-    'ulimits pids_limit memswap_limit mem_swappiness oom_kill_disable oom_score_adj cpu_shares cpu_count cpu_percent cpu_period cpu_quota ' +
+    'pids_limit memswap_limit mem_swappiness oom_kill_disable oom_score_adj cpu_shares cpu_count cpu_percent cpu_period cpu_quota ' +
       'cpu_rt_period cpu_rt_runtime cpuset blkio_config cgroup cgroup_parent storage_opt isolation domainname mac_address userns_mode uts ' +
       'device_cgroup_rules label_file',
   ],

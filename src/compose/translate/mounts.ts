@@ -1,13 +1,14 @@
 /** `volumes`, `tmpfs`, `shm_size`, `secrets` and `configs` of a service as volumes of its pod. */
 import { posix } from 'node:path';
-import { FILLED_VOLUMES } from '../../api/docker-annotations.js';
+import { COPIED_VOLUMES, FILLED_VOLUMES } from '../../api/docker-annotations.js';
 import { quote } from '../problems.js';
-import { attach, type Placement, type Source } from './attach.js';
+import { attach, isMounted, type Placement, type Source } from './attach.js';
 import { addInnerVolumes, bindMount, noteHostPath, type ProjectDirectories } from './binds.js';
+import { donorsOf } from './dependencies.js';
 import { definitionOf, present, type Draft } from './draft.js';
 import { bytesOf, sizeText, type Field } from './field.js';
 import { objectName } from './names.js';
-import { projectedFiles, readContent } from './project-files.js';
+import { needsParts, projectedFiles, readContent } from './project-files.js';
 import { addImageVolumes, attachAnonymous } from './unnamed-volumes.js';
 
 const memory = (bytes: number | undefined): Source => ({
@@ -81,17 +82,37 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
   const [path, mode] = [posix.basename(mountPath), item.get('mode').mode() ?? 0o444];
   const name = definition.get('name').text() ?? key;
   const external = { name: objectName(name), items: [{ key: name, path, mode }] };
-  const source = definition.get('external').flag()
-    ? { projected: { sources: [isSecret ? { secret: external } : { configMap: external }] } }
-    : projectedFiles(
-        draft,
-        [{ path, mode, content: grantedContent(draft, definition) }],
-        isSecret || definition.has('environment'),
-      );
-  attach(draft, source, { mountPath, subPath: path, readOnly: true });
+  const placement = { mountPath, subPath: path, readOnly: true };
+  if (definition.get('external').flag()) {
+    attach(draft, { projected: { sources: [isSecret ? { secret: external } : { configMap: external }] } }, placement);
+    return;
+  }
+  const content = grantedContent(draft, definition);
+  const source = projectedFiles(draft, [{ path, mode, content }], isSecret || definition.has('environment'));
+  const volume = attach(draft, source, placement);
+  if (needsParts(content)) draft.annotate(COPIED_VOLUMES, volume);
 }
 
-export function addMounts(draft: Draft, directories: ProjectDirectories): void {
+/** `volumes_from`: the other service's mounts, except those in memory and those whose place is taken. */
+function inherit(draft: Draft, donor: Draft, item: Field): void {
+  const isReadOnly = item.required().endsWith(':ro');
+  const listed = (key: string, entry: string) => donor.podAnnotations[key]?.split(',').includes(entry) === true;
+  for (const { name, subPathExpr, ...mount } of donor.container.volumeMounts ?? []) {
+    const { name: _, ...source } = donor.pod.volumes?.find((one) => one.name === name) ?? { name };
+    if (source.emptyDir?.medium || isMounted(draft, mount.mountPath)) continue;
+    if (source.emptyDir || (source.projected && !mount.readOnly && !isReadOnly))
+      item.warnOfData(`each pod has its own ${mount.mountPath}; use a named volume to share what is written there`);
+    // Docker takes the volumes of the first replica.
+    const subPath = subPathExpr?.replace(/^[^/]*/, '0') ?? mount.subPath;
+    const own = attach(draft, source, { ...mount, ...present({ subPath }), ...(isReadOnly && { readOnly: true }) });
+    if (listed(COPIED_VOLUMES, name)) draft.annotate(COPIED_VOLUMES, own);
+    if (source.persistentVolumeClaim) draft.context.claims.share(source.persistentVolumeClaim.claimName, draft.key);
+    if (source.hostPath) noteHostPath(draft, source.hostPath.path, item);
+  }
+}
+
+/** `drafts` has the services that this one depends on. */
+export function addMounts(draft: Draft, directories: ProjectDirectories, drafts: ReadonlyMap<string, Draft>): void {
   const { service } = draft;
   const binds: [Field, Placement][] = [];
   for (const mount of service.get('volumes').items()) {
@@ -124,5 +145,10 @@ export function addMounts(draft: Draft, directories: ProjectDirectories): void {
   for (const section of ['secrets', 'configs'] as const)
     for (const item of service.get(section).items()) grant(draft, section, item);
   for (const [mount, placement] of binds) addInnerVolumes(draft, mount, directories, placement);
+  // Of several with the same path, Docker takes the last.
+  for (const { name, field } of donorsOf(service, draft.context).toReversed()) {
+    const donor = drafts.get(name);
+    if (donor) inherit(draft, donor, field);
+  }
   addImageVolumes(draft);
 }

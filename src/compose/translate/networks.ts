@@ -18,7 +18,8 @@ export interface Membership {
   readonly isInternal: boolean;
 }
 
-export function membershipOf({ service, context, pod }: Draft): Membership {
+export function membershipOf({ service, context, pod, host }: Draft): Membership {
+  if (host) return { networks: new Set(), isExternal: false, isInternal: false };
   const mode = service.get('network_mode').choice('bridge', 'host', 'none');
   const named = service.get('networks').entries();
   if (mode && named.length > 0) throw service.get('networks').error('it cannot be combined with network_mode');

@@ -1,7 +1,14 @@
 /** What the translation is told besides the project's files: the command line, and what the cluster has. */
+import type { ImageReport } from '../../api/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { DataNames } from './data-names.js';
-import type { KnownImage } from './images.js';
+
+export interface KnownImage extends ImageReport {
+  /** As the service names it. */
+  readonly reference: string;
+  /** `id` is a registry's digest, and pods name that: they keep this image when the tag moves, and a rollback returns to it. */
+  readonly isPinned: boolean;
+}
 
 /** Where a service with paths or ports of a machine was put. It is remembered beyond `down`, as the data is. */
 export interface Home {

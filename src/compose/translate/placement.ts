@@ -6,7 +6,7 @@
  * volumes, and pods that cannot finish on a lost machine would hold the group there. A group with paths of a machine is tied to that machine.
  */
 import { compileRequirement } from '../../api/selectors/node.js';
-import type { Node, NodeSelectorRequirement, Pod } from '../../api/types/core-v1.js';
+import type { Node, Pod } from '../../api/types/core-v1.js';
 import { child, itemsOf, textAt } from '../read/tree.js';
 import { pathBelow } from './attach.js';
 import { HOSTNAME } from './constraints.js';
@@ -161,18 +161,33 @@ function tie(group: Group, machines: Machines, context: Context): Home[] {
   return homes;
 }
 
-const affinityOf = (matchExpressions: NodeSelectorRequirement[]) => ({
-  nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] } },
-});
+/** Ports on 127.0.0.1 are meant for programs on the user's machine. The service may still fail over. */
+function prefer({ drafts }: Group, { nodes = [], homes }: Machines): Home[] {
+  const users = drafts.filter((draft) => [draft, ...draft.guests].some(({ container }) => container.ports));
+  const values = firstOf(
+    homes.filter((home) => users.some(({ key }) => key === home.service)).flatMap((home) => home.nodes),
+    nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name ?? ''),
+  ).slice(0, 1);
+  if (users.length === 0 || values.length === 0) return [];
+  const preference = { matchExpressions: [{ key: HOSTNAME, operator: 'In' as const, values }] };
+  for (const { pod } of drafts)
+    pod.affinity = { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] } };
+  return users.map(({ key }) => ({ service: key, paths: [], nodes: values }));
+}
 
-/** Returns where the services are that are tied to a machine. */
+/** Returns where the services are that belong to a machine. */
 export function place(drafts: readonly Draft[], context: Context): Home[] {
   const machines = context.options.machines ?? { nodes: undefined, pods: [], homes: [] };
   const movable = drafts.filter(({ run }) => run.mode !== 'global');
   const homes = groupsOf(movable, context).flatMap((group) => {
     shareClaims(group, context);
-    return group.paths.length > 0 ? tie(group, machines, context) : [];
+    return group.paths.length > 0 ? tie(group, machines, context) : prefer(group, machines);
   });
-  for (const { pod, constraints } of drafts) if (constraints.length > 0) pod.affinity = affinityOf(constraints);
+  for (const { pod, constraints } of drafts.filter((one) => one.constraints.length > 0)) {
+    const required = { nodeSelectorTerms: [{ matchExpressions: constraints }] };
+    pod.affinity = {
+      nodeAffinity: { ...pod.affinity?.nodeAffinity, requiredDuringSchedulingIgnoredDuringExecution: required },
+    };
+  }
   return homes;
 }

@@ -1,11 +1,11 @@
 /** How a service is reached: by its names inside the project, at published ports, and under host names. */
 import { isIP } from 'node:net';
-import { ALL_PORTS, DNS_ALIASES } from '../../api/docker-annotations.js';
-import { dns1123Subdomain } from '../../api/names.js';
+import { ALL_PORTS, DNS_ALIASES, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';
 import { MAX_PORTS, portRange } from '../read/short-forms.js';
+import { isHostName, type Discovery, type FoundRoute, type Route } from './discovery.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import { objectName } from './names.js';
@@ -21,18 +21,19 @@ interface Published {
   readonly port: number | undefined;
   /** Empty for all addresses. */
   readonly ip: string;
+  /** Only on the machines that run the service. */
+  readonly isOfHost: boolean;
+  readonly item: Field;
 }
 
-interface Route {
-  readonly host: string;
-  readonly path: string;
-  readonly port: number;
-  readonly isTls: boolean;
+export interface Listening {
+  /** TCP ports that say that the service is up. */
+  readonly awaited: readonly number[];
+  /** The user has said that it listens there. */
+  readonly isNamed: boolean;
 }
 
-export interface Reach {
-  /** The TCP port that most likely says that the service is up. */
-  readonly main: number | undefined;
+export interface Reach extends Listening {
   /** Ports that clients outside the project may use. */
   readonly open: readonly Port[];
   readonly urls: readonly string[];
@@ -49,23 +50,18 @@ const distinct = <T extends Port>(ports: readonly T[]): T[] => [
 ];
 const isLoopback = (ip: string) => ip.startsWith('127.') || ip === '::1';
 
-function publishedOf(item: Field, draft: Draft): Published {
+function publishedOf(item: Field): Published {
   const protocol = PROTOCOLS[item.get('protocol').choice('tcp', 'udp', 'sctp') ?? 'tcp'];
   const target = { port: item.get('target').integer(1, 65_535) ?? Number(item.get('target').required()), protocol };
   const [port, another] = portRange(item.get('published').text() || '0', item.at, 0);
   if (another !== undefined) item.warn(`only the first port of the range, ${port}, is published`);
   const ip = item.get('host_ip').text() ?? '';
   if (ip !== '' && !isIP(ip)) throw item.get('host_ip').error(`${quote(ip)} is not an IP address`);
-  if (isLoopback(ip))
-    item.warn(
-      `a port on ${ip} is not published; reach it with kubectl port-forward service/${draft.name} ${port || ''}:${target.port}`,
-    );
-  if (item.get('mode').choice('ingress', 'host') === 'host')
-    item.get('mode').warn('has no effect: the port is published on every node');
+  const isOfHost = item.get('mode').choice('ingress', 'host') === 'host';
   // Both only describe the port.
   item.get('name').text();
   item.get('app_protocol').text();
-  return { target, port: port || undefined, ip: ip === '0.0.0.0' || ip === '::' ? '' : ip };
+  return { target, port: port || undefined, ip: ip === '0.0.0.0' || ip === '::' ? '' : ip, isOfHost, item };
 }
 
 function exposedOf(item: Field): Port[] {
@@ -76,7 +72,6 @@ function exposedOf(item: Field): Port[] {
 }
 
 function routesOf(options: Field, declared: readonly Port[]): Route[] {
-  if (!options.isSet) return [];
   const hosts = options.get('host').oneOrMore();
   if (hosts.length === 0) throw options.error('it needs a host');
   const candidates = distinct(declared).filter(({ protocol }) => protocol === 'TCP');
@@ -86,14 +81,38 @@ function routesOf(options: Field, declared: readonly Port[]): Route[] {
   const [path, isTls] = [options.get('path').text() ?? '/', options.get('tls').flag() ?? true];
   return hosts.map((field) => {
     const host = field.required().toLowerCase();
-    if (dns1123Subdomain(host.replace(/^\*\./, '')).length > 0 || isIP(host))
-      throw field.error(`${quote(host)} is not a host name`);
+    if (!isHostName(host)) throw field.error(`${quote(host)} is not a host name`);
     return { host, path, port, isTls };
   });
 }
 
+/** Without a port, the proxies take the only one that the container exposes; of several, 80 or the lowest. */
+function discoveredRoutes({ image }: Draft, found: readonly FoundRoute[], declared: readonly Port[]): Route[] {
+  const exposed = (image?.settings?.ExposedPorts ?? []).filter((one) => /^\d{1,5}(\/tcp)?$/.test(one));
+  const ports = [
+    ...declared.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port),
+    ...exposed.map((one) => Number.parseInt(one, 10)),
+  ];
+  const usual = ports.length === 0 || ports.includes(80) ? 80 : Math.min(...ports);
+  return found.map((route) => ({ ...route, port: route.port ?? usual }));
+}
+
+/** As in Docker, such a port is one of the machine that runs the container. */
+function addLoopback(draft: Draft, { target, port, ip, item }: Published): void {
+  const { name, run, container } = draft;
+  if (port === undefined || ip === '::1' || run.replicas > 1) {
+    const why = ip === '::1' ? 'on ::1' : `on ${ip} ${port === undefined ? 'without a number' : 'of several replicas'}`;
+    return item.warn(
+      `a port ${why} is not published; reach it with kubectl port-forward service/${name} ${port ?? ''}:${target.port}`,
+    );
+  }
+  item.warn(`a port on ${ip} is open only on the machine that runs the pod`);
+  (container.ports ??= []).push({ containerPort: target.port, protocol: target.protocol, hostIP: ip, hostPort: port });
+  draft.isExclusive = true;
+}
+
 function addIngress(draft: Draft, routes: readonly Route[]): void {
-  const hosts = routes.filter(({ isTls }) => isTls).map(({ host }) => host);
+  const hosts = [...new Set(routes.filter(({ isTls }) => isTls).map(({ host }) => host))];
   const rules = routes.map(({ host, path, port }) => ({
     host,
     http: {
@@ -113,7 +132,12 @@ function addIngress(draft: Draft, routes: readonly Route[]): void {
 
 function addService(draft: Draft, name: string, spec: ServiceSpec, annotations: Record<string, string> = {}): void {
   const metadata = draft.metadata(name, annotations);
-  draft.add<Service>({ apiVersion: 'v1', kind: 'Service', metadata, spec: { selector: { ...draft.labels }, ...spec } });
+  draft.add<Service>({
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata,
+    spec: { selector: { ...draft.selector }, ...spec },
+  });
 }
 
 /** One Service for each way of publishing. */
@@ -131,23 +155,29 @@ function addPublished(draft: Draft, published: readonly Published[]): void {
         : suffix === 'published'
           ? { type: 'LoadBalancer', allocateLoadBalancerNodePorts: false }
           : { externalIPs: [...new Set(group.map(({ ip }) => ip))] };
-    addService(draft, `${draft.name}-${suffix}`, {
-      ...spec,
-      ports: ports.map((one) => ({ name: nameOf(one), ...one })),
-    });
+    const local = group.every(({ isOfHost }) => isOfHost)
+      ? { externalTrafficPolicy: 'Local' as const, publishNotReadyAddresses: true }
+      : {};
+    for (const { item, isOfHost } of group)
+      if (isOfHost && !local.externalTrafficPolicy) item.warn('mode: host has no effect unless all ports have it');
+    const named = ports.map((one) => ({ name: nameOf(one), ...one }));
+    addService(draft, `${draft.name}-${suffix}`, { ...spec, ...local, ports: named }, { [PUBLISHED_PORTS]: 'true' });
   }
 }
 
-export function addPorts(draft: Draft, aliases: readonly string[]): Reach {
+export function addPorts(draft: Draft, aliases: readonly string[], discovery: Discovery): Reach {
   const { service } = draft;
   const all = service
     .get('ports')
     .items()
-    .map((item) => publishedOf(item, draft));
+    .map((item) => publishedOf(item));
   const declared = all.map(({ target }) => target);
   for (const item of service.get('expose').items()) if (declared.length <= MAX_PORTS) declared.push(...exposedOf(item));
   if (declared.length > MAX_PORTS) throw service.error(`it has more than ${MAX_PORTS} ports`);
-  const routes = routesOf(service.get('x-skein'), declared);
+  const options = service.get('x-skein');
+  const routes = options.isSet
+    ? routesOf(options, declared)
+    : discoveredRoutes(draft, discovery.routesOf(draft.key), declared);
   const routed = routes.map(({ port }): Port => ({ port, protocol: 'TCP' }));
   const ports = distinct([...routed, ...declared]);
   addService(
@@ -157,11 +187,14 @@ export function addPorts(draft: Draft, aliases: readonly string[]): Reach {
     { [ALL_PORTS]: 'true', ...(aliases.length > 0 ? { [DNS_ALIASES]: aliases.join() } : {}) },
   );
   if (draft.pod.hostNetwork && all.length > 0) service.get('ports').warn("has no effect with the host's network");
-  const published = draft.pod.hostNetwork ? [] : all.filter(({ ip }) => !isLoopback(ip));
+  const wanted = draft.pod.hostNetwork ? [] : all;
+  for (const one of wanted.filter(({ ip }) => isLoopback(ip))) addLoopback(draft, one);
+  const published = wanted.filter(({ ip, port }) => !isLoopback(ip) && !discovery.isReplaced(draft.key, port));
   addPublished(draft, published);
   if (routes.length > 0) addIngress(draft, routes);
   return {
-    main: ports.find(({ protocol }) => protocol === 'TCP')?.port,
+    awaited: ports.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port),
+    isNamed: options.isSet,
     open: distinct([...routed, ...published.map(({ target }) => target)]),
     urls: routes.map(({ host, path, isTls }) => `${isTls ? 'https' : 'http'}://${host}${path}`),
   };

@@ -1,6 +1,14 @@
 /** Who a service runs as, and what it may use of its machine: capabilities, devices, CPU and memory. */
 import { posix } from 'node:path';
-import { IMAGE_USER } from '../../api/docker-annotations.js';
+import {
+  IMAGE_USER,
+  mayHaveUlimit,
+  signalNumberOf,
+  STOP_SIGNAL,
+  ULIMIT_NAMES,
+  ULIMITS,
+} from '../../api/docker-annotations.js';
+import { SAFE_SYSCTLS } from '../../api/safe-sysctls.js';
 import type { SecurityContext } from '../../api/types/core-v1.js';
 import { quote } from '../problems.js';
 import { present, type Draft } from './draft.js';
@@ -60,12 +68,34 @@ export function addPrivileges(draft: Draft): void {
       .map(([name, value]) => ({ name, value: value.required() })),
   });
   if (Object.keys(ofPod).length > 0) pod.securityContext = ofPod;
+  const unsafe = ofPod.sysctls?.map(({ name }) => name).filter((name) => !SAFE_SYSCTLS.includes(name)) ?? [];
+  if (unsafe.length > 0 && draft.context.options.isDryRun)
+    service.get('sysctls').warn(`the agents must be started with --allowed-unsafe-sysctls ${unsafe.join()}`);
   if (service.get('pid').choice('host')) pod.hostPID = true;
   if (service.get('ipc').choice('host', 'private', 'shareable') === 'host') pod.hostIPC = true;
   // The pod's own first process then reaps orphans, and signals have their default effect on the program.
   if (service.get('init').flag() && !pod.hostPID) pod.shareProcessNamespace = true;
   const runtime = service.get('runtime').text();
   if (runtime && runtime !== 'runc') pod.runtimeClassName = runtime;
+}
+
+/** `stop_signal` and `ulimits`. After the capabilities. */
+export function addProcessSettings(draft: Draft): void {
+  const { service, container } = draft;
+  const signal = service.get('stop_signal').text();
+  if (signal !== undefined) {
+    if (!signalNumberOf(signal)) throw service.get('stop_signal').error(`${quote(signal)} is not a signal`);
+    draft.podAnnotations[STOP_SIGNAL] = signal;
+  }
+  for (const [name, limit] of service.get('ulimits').entries()) {
+    if (!ULIMIT_NAMES.includes(name)) throw limit.error(`it is not one of ${ULIMIT_NAMES.join(', ')}`);
+    const [soft = -1, hard = -1] = (limit.isMapping ? [limit.get('soft'), limit.get('hard')] : [limit, limit]).map(
+      (field) => (field.required() === '-1' ? -1 : field.integer(0, 10 ** 15 - 1)),
+    );
+    if (hard >= 0 && (soft < 0 || soft > hard)) throw limit.error('the soft limit is above the hard one');
+    if (mayHaveUlimit(name, container.securityContext)) draft.annotate(ULIMITS, `${name}=${soft}:${hard}`);
+    else limit.warn('has no effect without SYS_NICE in cap_add');
+  }
 }
 
 /** Devices are requested, not mounted: the scheduler then picks a machine that has them, and the container needs no privileges. */

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { posix } from 'node:path';
 import { compareText } from '../../base/text-order.js';
+import { FILE_PART } from '../../api/docker-annotations.js';
 import type { KeyToPath, Volume, VolumeProjection } from '../../api/types/core-v1.js';
 import { MAX_DEPTH } from '../read/budget.js';
 import type { Context, Draft } from './draft.js';
@@ -9,7 +10,7 @@ import type { Field } from './field.js';
 
 /** Just below the 1 MiB that one object may hold. */
 const MAX_OBJECT_BYTES = 1_000_000;
-export const MAX_PROJECT_BYTES = 8 * 1024 * 1024;
+export const MAX_PROJECT_BYTES = 16 * 1024 * 1024;
 const MAX_ENTRIES = 1_000;
 const TOO_MUCH = 'put the files into the image, or use a named volume';
 const LEFT_OUT = new Set(['.git', '.gitkeep', '.keep', '.DS_Store']);
@@ -24,10 +25,12 @@ export interface ProjectFile {
 export function readContent({ files, room }: Context, path: string, field: Field): Buffer {
   const kind = files.stat(path)?.kind;
   if (kind !== 'file') throw field.error(`${path} ${kind ? 'is not a regular file' : 'does not exist'}`);
-  const content = Buffer.from(files.read(path, MAX_OBJECT_BYTES + 1));
-  if (content.length > MAX_OBJECT_BYTES) throw field.error(`${path} is larger than 1 MB; ${TOO_MUCH}`);
+  // A read takes as much memory as it may return.
+  const start = Buffer.from(files.read(path, MAX_OBJECT_BYTES + 1));
+  const content = needsParts(start) ? Buffer.from(files.read(path, room.bytes + 1)) : start;
+  if (content.length > room.bytes)
+    throw field.error(`with ${path} the project mounts more than 16 MiB of files; ${TOO_MUCH}`);
   room.bytes -= content.length;
-  if (room.bytes < 0) throw field.error(`the project mounts more than 8 MiB of files; ${TOO_MUCH}`);
   return content;
 }
 
@@ -77,6 +80,16 @@ export function readDirectory(
   return found;
 }
 
+export const needsParts = (content: Buffer): boolean => content.length > MAX_OBJECT_BYTES;
+
+/** The kubelet joins them again in a volume that is copied once. */
+const partsOf = ({ path, content, mode }: ProjectFile): ProjectFile[] =>
+  Array.from({ length: Math.ceil(content.length / MAX_OBJECT_BYTES) || 1 }, (_, index) => ({
+    path: index === 0 ? path : path + FILE_PART + index,
+    content: content.subarray(index * MAX_OBJECT_BYTES, (index + 1) * MAX_OBJECT_BYTES),
+    mode,
+  }));
+
 function inChunks(files: readonly ProjectFile[]): ProjectFile[][] {
   const chunks: ProjectFile[][] = [];
   let bytes = Number.POSITIVE_INFINITY;
@@ -92,7 +105,7 @@ function inChunks(files: readonly ProjectFile[]): ProjectFile[][] {
 }
 
 export function projectedFiles(draft: Draft, files: readonly ProjectFile[], isSecret: boolean): Omit<Volume, 'name'> {
-  const sources = inChunks(files).map((chunk): VolumeProjection => {
+  const sources = inChunks(files.flatMap(partsOf)).map((chunk): VolumeProjection => {
     const content: { data?: Record<string, string>; binaryData?: Record<string, string> } = {};
     const items = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {
       const key = `${index}-${posix

@@ -12,7 +12,8 @@ import { buildOf, type Build } from './builds.js';
 import { Claims, DEFAULT_STORAGE_CLASS, type ClaimPlan } from './claims.js';
 import { addConstraints } from './constraints.js';
 import { addEnvironment, addProbes, addProgram } from './container.js';
-import { dependenciesOf, startOrder, type Dependency } from './dependencies.js';
+import { dependenciesOf, networkOwnerOf, startOrder, type Condition, type Dependency } from './dependencies.js';
+import { Discovery } from './discovery.js';
 import { Draft, type Context } from './draft.js';
 import { Field } from './field.js';
 import { addImage, type ImageWish } from './images.js';
@@ -23,9 +24,10 @@ import { addNames, addPolicies, linkedNames, membershipOf } from './networks.js'
 import type { Home, TranslateOptions } from './options.js';
 import { place } from './placement.js';
 import { addPorts } from './ports.js';
-import { addPrivileges, addResources } from './privileges.js';
+import { addPrivileges, addProcessSettings, addResources } from './privileges.js';
 import { MAX_PROJECT_BYTES } from './project-files.js';
 import { runOf } from './run.js';
+import { checkGuest, joinGuests, podDependencies } from './shared-pod.js';
 import { workloadOf } from './workload.js';
 
 const MAX_SERVICES = 200;
@@ -34,7 +36,7 @@ const MAX_ERRORS = 20;
 export type { TranslateOptions };
 
 export interface ServicePlan {
-  /** As in the file. */
+  /** As in the file. The plan includes the services that share its network. */
   readonly name: string;
   readonly workload: KubeObject;
   /** Its ConfigMaps, Secrets, Services, Ingress and NetworkPolicy. */
@@ -52,6 +54,8 @@ export interface ServicePlan {
   readonly images: readonly ImageWish[];
   /** Paths in its containers that have a volume although the file names none. */
   readonly unnamedPaths: readonly string[];
+  /** Without one, Docker would leave it stopped after a failure. */
+  readonly hasRestartPolicy: boolean;
 }
 
 export interface Translation {
@@ -135,6 +139,67 @@ function skipUnused(root: Field): void {
   }
 }
 
+type Dependencies = ReadonlyMap<string, readonly Dependency[]>;
+
+/** Each service by itself, in the order in which they start. */
+function draftAll(context: Context, dependencies: Dependencies, builds: readonly Build[]) {
+  const services = context.root.get('services');
+  const ordered = startOrder(dependencies, services).map((key): [string, Field] => [key, services.get(key)]);
+  const awaited = [...dependencies.values()].flat();
+  const linked = linkedNames(context);
+  const directories = new ProjectDirectories(context);
+  forAll(ordered, (_, service) => {
+    for (const mount of service.get('volumes').items()) directories.note(mount);
+  });
+  const discovery = new Discovery(context);
+  const drafts = new Map<string, Draft>();
+  const drafted = forAll(ordered, (key, service) => {
+    if (!/^[\w.-]+$/.test(key)) throw service.error('a service name has only letters, digits, ".", "_" and "-"');
+    const isAwaited = (condition: Condition) =>
+      awaited.some((one) => one.service === key && one.condition === condition);
+    const owner = drafts.get(networkOwnerOf(service, context)?.name ?? '');
+    const host = owner?.host ?? owner;
+    const draft = new Draft(key, service, context, runOf(service, isAwaited('service_completed_successfully')), host);
+    drafts.set(key, draft);
+    service.get('profiles').texts();
+    const image = addImage(draft, builds);
+    const membership = membershipOf(draft);
+    draft.isExclusive = draft.pod.hostNetwork === true;
+    const aliases = addNames(draft, linked.get(key) ?? []);
+    const reach = addPorts(draft, aliases, discovery);
+    for (const add of [addProgram, addEnvironment, addPrivileges, addProcessSettings, addResources, addConstraints])
+      add(draft);
+    addMounts(draft, directories, drafts);
+    const unhealthySeconds = addProbes(draft, reach, isAwaited('service_healthy'));
+    if (host) checkGuest(draft, host);
+    host?.guests.push(draft);
+    return { draft, image, aliases, unhealthySeconds, ...membership, ...reach };
+  });
+  return [...drafted.values()];
+}
+
+type Drafted = ReturnType<typeof draftAll>[number];
+
+function planOf(members: readonly Drafted[], draft: Draft, dependencies: Dependencies) {
+  const { object, mayFinish, mustFinish, overlaps } = workloadOf(draft);
+  const limits = members.flatMap(({ unhealthySeconds }) => unhealthySeconds ?? []);
+  const plan: ServicePlan = {
+    name: draft.key,
+    workload: object,
+    objects: draft.objects,
+    dependencies: dependencies.get(draft.key) ?? [],
+    mayFinish,
+    mustFinish,
+    unhealthySeconds: limits.length > 0 ? Math.max(...limits) : undefined,
+    devices: draft.devices,
+    urls: members.flatMap(({ urls }) => urls),
+    images: members.map(({ image }) => image),
+    unnamedPaths: members.flatMap((one) => one.draft.unnamedPaths),
+    hasRestartPolicy: draft.run.isJob || draft.run.when !== undefined,
+  };
+  return { plan, overlaps };
+}
+
 export function translate(project: Project, files: Files, options: TranslateOptions, warn: Warn): Translation {
   const root = new Field(project.model, [], warn);
   const { namespace } = options;
@@ -153,63 +218,41 @@ export function translate(project: Project, files: Files, options: TranslateOpti
   root.get('version').text();
 
   const dependencies = forAll(services, (_, service) => dependenciesOf(service, context));
-  const order = startOrder(dependencies, root.get('services'));
-  const awaited = [...dependencies.values()]
-    .flat()
-    .filter(({ condition }) => condition === 'service_completed_successfully');
   const builds = [...forAll(services, (key, service) => buildOf(key, service, context)).values()].flatMap(
     (build) => build ?? [],
   );
-  const linked = linkedNames(context);
-  const directories = new ProjectDirectories(context);
-  forAll(services, (_, service) => {
-    for (const mount of service.get('volumes').items()) directories.note(mount);
-  });
-  const drafted = forAll(services, (key, service) => {
-    if (!/^[\w.-]+$/.test(key)) throw service.error('a service name has only letters, digits, ".", "_" and "-"');
-    const isAwaited = awaited.some((one) => one.service === key);
-    const draft = new Draft(key, service, context, runOf(service, isAwaited));
-    service.get('profiles').texts();
-    const image = addImage(draft, builds);
-    const membership = membershipOf(draft);
-    draft.isExclusive = draft.pod.hostNetwork === true;
-    const aliases = addNames(draft, linked.get(key) ?? []);
-    const reach = addPorts(draft, aliases);
-    for (const add of [addProgram, addEnvironment, addPrivileges, addResources, addConstraints]) add(draft);
-    addMounts(draft, directories);
-    const unhealthySeconds = addProbes(draft, isAwaited ? undefined : reach.main);
-    return { draft, image, aliases, unhealthySeconds, ...membership, ...reach };
-  });
-  const homes = place(
-    Array.from(drafted.values(), ({ draft }) => draft),
+  const all = draftAll(context, dependencies, builds);
+  const membersOf = (draft: Draft) => all.filter((one) => (one.draft.host ?? one.draft) === draft);
+  const owners = all.filter(({ draft }) => !draft.host);
+  addPolicies(
+    owners.map((one) => ({ ...one, open: membersOf(one.draft).flatMap(({ open }) => open) })),
     context,
   );
-  const translated = forAll(services, (key) => {
-    const one = drafted.get(key);
-    return one && { ...one, ...workloadOf(one.draft) };
-  });
-  const all = order.flatMap((key) => translated.get(key) ?? []);
-  addPolicies(all, context);
   checkNames(all);
+  const pods = new Map(owners.map(({ draft }) => [draft.key, draft]));
+  for (const draft of pods.values()) joinGuests(draft, dependencies);
+  const homes = place([...pods.values()], context);
+  const between = podDependencies(
+    all.map(({ draft }) => draft),
+    dependencies,
+  );
+  const ordered = startOrder(between, root.get('services')).map((key): [string, Field] => [
+    key,
+    root.get('services').get(key),
+  ]);
+  const planned = [
+    ...forAll(ordered, (key) => {
+      const draft = pods.get(key);
+      return draft ? [planOf(membersOf(draft), draft, between)] : [];
+    }).values(),
+  ].flat();
   skipUnused(root);
   refuse(reportLeftovers(root));
 
-  const overlapping = new Set(all.filter(({ overlaps }) => overlaps).map(({ draft }) => draft.key));
+  const overlapping = new Set(planned.filter(({ overlaps }) => overlaps).map(({ plan }) => plan.name));
   return {
     claims: claims.plans(namespace, project.name, overlapping),
-    services: all.map(({ draft, image, object, mayFinish, mustFinish, unhealthySeconds, urls }) => ({
-      name: draft.key,
-      workload: object,
-      objects: draft.objects,
-      dependencies: dependencies.get(draft.key) ?? [],
-      mayFinish,
-      mustFinish,
-      unhealthySeconds,
-      devices: draft.devices,
-      urls,
-      images: [image],
-      unnamedPaths: draft.unnamedPaths,
-    })),
+    services: planned.map(({ plan }) => plan),
     builds,
     homes,
   };

@@ -1,4 +1,5 @@
 /** Which kind of workload runs a service's pods, and how they are replaced. */
+import { RESTART } from '../../api/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Draft } from './draft.js';
@@ -24,20 +25,27 @@ function annotationsOf(...fields: Field[]): Record<string, string> {
   const annotations = new Map<string, string>();
   for (const [key, value] of fields.flatMap((field) => field.entries())) {
     if (qualifiedName(key.toLowerCase()).length === 0) annotations.set(key, value.text() ?? '');
-    else value.warn('it is left out: the key is not valid in Kubernetes');
+    else if (!key.startsWith('traefik.')) value.warn('it is left out: the key is not valid in Kubernetes');
   }
   return Object.fromEntries(annotations);
 }
 
 export function workloadOf(draft: Draft): Workload {
-  const { service, pod, labels, name, image } = draft;
+  const { service, pod, labels, name } = draft;
   const { mode, replicas, order, when, attempts, isJob, mustFinish } = draft.run;
   const deploy = service.get('deploy');
-  const annotations = { ...annotationsOf(service.get('labels'), service.get('annotations')), ...draft.podAnnotations };
+  const members = [draft, ...draft.guests];
+  const written = members.flatMap((one) => [one.service.get('labels'), one.service.get('annotations')]);
+  const mayFinish = members.length === 1 && (when === undefined || when === 'no' || when === 'on-failure');
+  // A server without a policy is better off restarted: it also exits with 0 when its runtime is restarted.
+  const isServer = draft.run.isServer || Boolean(draft.image?.settings?.ExposedPorts.length);
+  if (mayFinish && !isJob && (when !== undefined || !isServer)) draft.podAnnotations[RESTART] = 'on-failure';
+  const annotations = { ...annotationsOf(...written), ...draft.podAnnotations };
   const version = { [VERSION_ANNOTATION]: shortHash([annotations, pod]) };
   const template = { metadata: { labels: { ...labels }, annotations: { ...annotations, ...version } }, spec: pod };
-  const images = image && { [IMAGES_ANNOTATION]: JSON.stringify({ [draft.key]: imageRecord(image) }) };
-  const notes = { ...annotationsOf(deploy.get('labels')), ...images };
+  const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
+  const images = records.length > 0 && { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
+  const notes = { ...annotationsOf(...members.map((one) => one.service.get('deploy').get('labels'))), ...images };
   if (isJob) {
     pod.restartPolicy = 'Never';
     const backoffLimit = when === undefined || when === 'no' ? 0 : (attempts ?? 6);
@@ -84,7 +92,7 @@ export function workloadOf(draft: Draft): Workload {
   return {
     object: { apiVersion: 'apps/v1', kind, metadata: draft.metadata(name, notes), spec: { ...spec, ...common } },
     overlaps: kind !== 'StatefulSet' || replicas > 1,
-    mayFinish: kind !== 'DaemonSet' && (when === undefined || when === 'no' || when === 'on-failure'),
+    mayFinish: mayFinish && kind !== 'DaemonSet',
     mustFinish: false,
   };
 }

@@ -3,6 +3,7 @@
  * kernel without it. The kubelet refuses them for good, in upstream's words.
  */
 import { readFileSync } from 'node:fs';
+import { SAFE_SYSCTLS } from '../../api/safe-sysctls.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Verdict } from './plan.js';
 import { podContainers } from './pod-model.js';
@@ -15,22 +16,6 @@ export interface NodeSecurity {
 }
 
 export const PLAIN_NODE: NodeSecurity = { appArmor: false, allowedUnsafeSysctls: [] };
-
-/** Those that concern nobody but the pod, as of Kubernetes 1.32. */
-const SAFE_SYSCTLS = [
-  'kernel.shm_rmid_forced',
-  'net.ipv4.ip_local_port_range',
-  'net.ipv4.ip_local_reserved_ports',
-  'net.ipv4.ip_unprivileged_port_start',
-  'net.ipv4.ping_group_range',
-  'net.ipv4.tcp_fin_timeout',
-  'net.ipv4.tcp_keepalive_intvl',
-  'net.ipv4.tcp_keepalive_probes',
-  'net.ipv4.tcp_keepalive_time',
-  'net.ipv4.tcp_rmem',
-  'net.ipv4.tcp_syncookies',
-  'net.ipv4.tcp_wmem',
-];
 
 /** Sysctls that a namespace of the pod holds: others cannot be set for it at all. */
 const NAMESPACES: readonly (readonly [beginning: string, namespace: 'ipc' | 'net'])[] = [

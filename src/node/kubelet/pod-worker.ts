@@ -165,7 +165,9 @@ export class PodWorker {
         const annotations = (await this.isExcused(pod, container))
           ? { ...container.annotations, [NOTE.backoffMs]: '0' }
           : container.annotations;
-        read.push(withFinish({ ...container, annotations, message: await this.messageOf(container) }, this.deps.node.bootId));
+        read.push(
+          withFinish({ ...container, annotations, message: await this.messageOf(container) }, this.deps.node.bootId),
+        );
       }
     }
     return { sandboxes, containers: read };

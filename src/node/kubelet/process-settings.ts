@@ -1,5 +1,12 @@
 /** The stop signal and resource limits that a pod's annotations give a container. */
-import { containerAnnotation, mayHaveUlimit, signalNumberOf, STOP_SIGNAL, ULIMIT_NAMES, ULIMITS } from '../../api/docker-annotations.js';
+import {
+  containerAnnotation,
+  mayHaveUlimit,
+  signalNumberOf,
+  STOP_SIGNAL,
+  ULIMIT_NAMES,
+  ULIMITS,
+} from '../../api/docker-annotations.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import type { ContainerConfig, Ulimit } from '../runtime/runtime.js';
 import { ContainerConfigError } from './environment.js';
@@ -7,8 +14,11 @@ import { ContainerConfigError } from './environment.js';
 function ulimitOf(text: string, { securityContext }: Container): Ulimit {
   const [, name = '', soft, hard] = /^([a-z]{1,10})=(-1|\d{1,15}):(-1|\d{1,15})$/.exec(text.trim()) ?? [];
   if (!ULIMIT_NAMES.includes(name))
-    throw new ContainerConfigError(`${ULIMITS}: ${JSON.stringify(text.slice(0, 60))} is not a limit such as nofile=1024:4096`);
-  if (!mayHaveUlimit(name, securityContext)) throw new ContainerConfigError(`${ULIMITS}: ${name} needs the capability SYS_NICE`);
+    throw new ContainerConfigError(
+      `${ULIMITS}: ${JSON.stringify(text.slice(0, 60))} is not a limit such as nofile=1024:4096`,
+    );
+  if (!mayHaveUlimit(name, securityContext))
+    throw new ContainerConfigError(`${ULIMITS}: ${name} needs the capability SYS_NICE`);
   return { name, soft: Number(soft), hard: Number(hard) };
 }
 

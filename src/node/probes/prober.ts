@@ -7,7 +7,12 @@
  * ends, only readiness probes go on: it may serve until its containers stop (KEP-1669).
  */
 import type { Cancel, Clock } from '../../base/clock.js';
-import { AWAIT_PORTS_SECONDS, AWAITED_PORTS, containerAnnotation, MAX_AWAITED_PORTS } from '../../api/docker-annotations.js';
+import {
+  AWAIT_PORTS_SECONDS,
+  AWAITED_PORTS,
+  containerAnnotation,
+  MAX_AWAITED_PORTS,
+} from '../../api/docker-annotations.js';
 import { isPort } from '../../base/ip-address.js';
 import type { Container as ContainerSpec, Pod, Probe } from '../../api/types/core-v1.js';
 import { checkGrpc, checkTcp, failure, portOf, type ProbeAnswer } from './checks.js';
@@ -206,7 +211,7 @@ export class Prober {
     if (!answer) return this.ask(entry, probe);
     const isOverdue = this.deps.clock.nowMs() - container.startedAtMs >= AWAIT_PORTS_SECONDS * 1000;
     if (answer.outcome === 'success' || !isOverdue) return answer;
-    return { outcome: 'success', warning: `nothing listens on port ${ports.join(', ')}` };
+    return { outcome: 'success', output: '', warning: `nothing listens on port ${ports.join(', ')}` };
   }
 
   private async ask({ pod, podIp, container }: Entry, probe: Probe): Promise<ProbeAnswer> {

@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Cluster } from './cluster.js';
 import { run, type Result } from './command.js';
+import { commandLine, MAIN } from './program.js';
 
 export function useProject(cluster: Cluster) {
   let directory = '';
@@ -12,14 +13,18 @@ export function useProject(cluster: Cluster) {
   });
   after(() => rm(directory, { recursive: true, force: true }));
 
-  function skein(command: string, ...flags: string[]): Promise<Result> {
+  /** With the main module of any release. */
+  function skeinOf(main: string, command: string, ...flags: string[]): Promise<Result> {
     const place = ['--project-directory', directory, '--kubeconfig', cluster.kubeconfig];
-    const { program, args, env } = cluster.agent(1).skein(command, ...place, ...flags);
+    const { program, args, env } = cluster.lab.commandOn(1, commandLine(main, command, ...place, ...flags));
     return run(program, args, { env: { ...env, DOCKER_HOST: cluster.lab.dockerHost(1) }, timeoutMs: 330_000 });
   }
 
+  const skein = (command: string, ...flags: string[]) => skeinOf(MAIN, command, ...flags);
+
   return {
     skein,
+    skeinOf,
     async must(command: string, ...flags: string[]): Promise<Result> {
       const result = await skein(command, ...flags);
       assert.equal(result.code, 0, result.stdout + result.stderr);

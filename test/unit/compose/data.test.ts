@@ -15,7 +15,10 @@ const mountsOf = ({ container }: Result, name: string): string[] =>
     `${mountPath} ${volume} ${subPath ?? subPathExpr ?? ''}`.replaceAll(/-[0-9a-f]{4,10}\b/g, '').trim(),
   );
 const claimsOf = ({ pod }: Result, name: string): string =>
-  (pod(name).volumes ?? []).flatMap((one: Json) => one.persistentVolumeClaim?.claimName ?? []).toSorted().join();
+  (pod(name).volumes ?? [])
+    .flatMap((one: Json) => one.persistentVolumeClaim?.claimName ?? [])
+    .toSorted()
+    .join();
 const bound = ({ all }: Result, annotations: (name: string) => object = () => ({})): Json[] =>
   all('PersistentVolumeClaim').map(({ metadata, spec, ...claim }) => ({
     ...claim,
@@ -34,11 +37,15 @@ const podOn = ({ workload }: Result, name: string, nodeName: string): Json => {
 describe("a Compose project's data", () => {
   describe('in volumes without a name', () => {
     const knownImages = imagesWith({ db: { Volumes: { '/srv/store/data/': {} } } });
-    const db = (more = '', rest = '') => translated(`services: {db: {image: db, ${more}}}\n${rest}`, {}, { knownImages });
+    const db = (more = '', rest = '') =>
+      translated(`services: {db: {image: db, ${more}}}\n${rest}`, {}, { knownImages });
 
     it("is kept in a claim, for the image's VOLUMEs and for anonymous volumes", () => {
       const result = db('volumes: [/cache]');
-      assert.deepEqual(mountsOf(result, 'db'), ['/cache db-anonymous 0/cache', '/srv/store/data db-anonymous 0/srv-store-data']);
+      assert.deepEqual(mountsOf(result, 'db'), [
+        '/cache db-anonymous 0/cache',
+        '/srv/store/data db-anonymous 0/srv-store-data',
+      ]);
       assert.equal(result.workload('db').kind, 'StatefulSet');
       assert.equal(
         result.workload('db').spec.template.metadata.annotations['skein.dev/fill-from-image'],
@@ -56,7 +63,9 @@ describe("a Compose project's data", () => {
     });
 
     it('is separate for each replica, and the first keeps its own when others are added', () => {
-      assert.deepEqual(mountsOf(db('scale: 2'), 'db'), ['/srv/store/data db-anonymous $(SKEIN_REPLICA)/srv-store-data']);
+      assert.deepEqual(mountsOf(db('scale: 2'), 'db'), [
+        '/srv/store/data db-anonymous $(SKEIN_REPLICA)/srv-store-data',
+      ]);
       assert.match(db('deploy: {mode: global}').warnings.join(), /written to \/srv\/store\/data is lost/);
     });
 
@@ -68,8 +77,12 @@ describe("a Compose project's data", () => {
 
     it('is not discarded with a container that was started without such a claim', () => {
       const old = translated('services: {db: {image: db}}');
-      const held = (now: Result, live = old, pods = [podOn(old, 'db', 'h1')]) => heldServices(now.translation, live.objects, pods);
-      assert.deepEqual(held(db()).map(({ paths, isChanged }) => [paths, isChanged]), [[['/srv/store/data'], false]]);
+      const held = (now: Result, live = old, pods = [podOn(old, 'db', 'h1')]) =>
+        heldServices(now.translation, live.objects, pods);
+      assert.deepEqual(
+        held(db()).map(({ paths, isChanged }) => [paths, isChanged]),
+        [[['/srv/store/data'], false]],
+      );
       assert.equal(held(db('command: other'))[0]?.isChanged, true);
       const { services, claims } = withoutHeld(db().translation, held(db()));
       assert.deepEqual([services, claims], [[], []]);
@@ -87,7 +100,10 @@ volumes: {va: , vb: , vc: }`;
 
     it('is placed together, also for a service of a profile that is not enabled', () => {
       for (const result of [translated(bridged()), translated(bridged('profiles: [backup]'))]) {
-        assert.deepEqual(['a', 'b', 'alone'].map((name) => claimsOf(result, name)), ['va,vb', 'va,vb', 'vc']);
+        assert.deepEqual(
+          ['a', 'b', 'alone'].map((name) => claimsOf(result, name)),
+          ['va,vb', 'va,vb', 'vc'],
+        );
         assert.deepEqual(mountsOf(result, 'a'), ['/data va']);
       }
     });
@@ -131,15 +147,24 @@ volumes: {shared: }`;
       const old = translated(compose());
       const apart = on({ pods: [podOn(old, 'app', 'h2'), podOn(old, 'backup', 'h1')] });
       assert.match(apart.warnings.join(), /each machine has its own: app on h2, backup on h1/);
-      const moved = on({ homes: on({}).translation.homes }, compose('deploy: {placement: {constraints: [node.hostname == h2]}}'));
+      const moved = on(
+        { homes: on({}).translation.homes },
+        compose('deploy: {placement: {constraints: [node.hostname == h2]}}'),
+      );
       assert.equal(places(moved), 'h2 h2 h2 -');
       assert.match(moved.warnings.join(), /moves to h2, and \/srv\/app stays behind on h1/);
-      assert.throws(() => on({ homes: [{ service: 'app', paths: ['/srv/app'], nodes: ['h9'] }] }), /h9, which has left/);
+      assert.throws(
+        () => on({ homes: [{ service: 'app', paths: ['/srv/app'], nodes: ['h9'] }] }),
+        /h9, which has left/,
+      );
     });
 
     it('is looked for on the machine where up runs', () => {
       const nodes = [node('a', { conditions: [] }), node('b'), node('c', { addresses: [{ address: '192.0.2.3' }] })];
-      assert.deepEqual(byPreference(nodes, ['192.0.2.3']).map(({ metadata }) => metadata.name), ['c', 'b', 'a']);
+      assert.deepEqual(
+        byPreference(nodes, ['192.0.2.3']).map(({ metadata }) => metadata.name),
+        ['c', 'b', 'a'],
+      );
     });
   });
 
@@ -164,19 +189,29 @@ volumes: {shared: }`;
     it('shows in a directory that is copied', () => {
       const result = translated(both, { 'media/index': 'a' });
       assert.deepEqual(mountsOf(result, 'reader'), ['/media media', '/media/new media-new']);
-      assert.deepEqual(result.pod('reader').volumes[0].projected.sources[0].configMap.items.map(({ path }: Json) => path), ['index', 'new/.keep']);
+      assert.deepEqual(
+        result.pod('reader').volumes[0].projected.sources[0].configMap.items.map(({ path }: Json) => path),
+        ['index', 'new/.keep'],
+      );
     });
   });
 
   describe('sizes', () => {
     const sized = (options: string, claims: Json[] = []) =>
-      translated(`services: {db: {image: x, volumes: ["data:/d"]}}\nvolumes: {data: {x-skein: {${options}}}}`, {}, { claims });
+      translated(
+        `services: {db: {image: x, volumes: ["data:/d"]}}\nvolumes: {data: {x-skein: {${options}}}}`,
+        {},
+        { claims },
+      );
     const claim = (result: Result) => result.all('PersistentVolumeClaim')[0];
     const size = (result: Result) => claim(result).spec.resources.requests.storage;
 
     it('of a volume only grow, and only when the file says so', () => {
       const live = bound(sized('size: 2g'));
-      assert.deepEqual(['', 'size: 1g', 'size: 3g'].map((options) => size(sized(options, live))), ['2Gi', '2Gi', '3Gi']);
+      assert.deepEqual(
+        ['', 'size: 1g', 'size: 3g'].map((options) => size(sized(options, live))),
+        ['2Gi', '2Gi', '3Gi'],
+      );
       assert.match(sized('size: 1g', live).warnings.join(), /cannot shrink, so it keeps 2Gi/);
     });
 
@@ -184,7 +219,10 @@ volumes: {shared: }`;
       const blank = claim(sized(''));
       const smaller = claim(sized('size: 1g', [blank]));
       const restored = { ...blank, spec: { ...blank.spec, dataSourceRef: { kind: 'TrashEntry', name: 'a' } } };
-      assert.deepEqual([blank, restored, bound(sized(''))[0]].map((live) => isOutdatedClaim(smaller, live)), [true, false, false]);
+      assert.deepEqual(
+        [blank, restored, bound(sized(''))[0]].map((live) => isOutdatedClaim(smaller, live)),
+        [true, false, false],
+      );
     });
   });
 
@@ -209,10 +247,17 @@ describe("a Compose project's images", () => {
 
   it('are pulled where the service runs, when they are new or their tags are to be followed', () => {
     const policies = (...args: Parameters<typeof plan>) =>
-      plan(...args).flatMap(({ specs }) => specs.map((spec) => `${spec.containers[0]?.imagePullPolicy} ${spec.nodeName}`));
+      plan(...args).flatMap(({ specs }) =>
+        specs.map((spec) => `${spec.containers[0]?.imagePullPolicy} ${spec.nodeName}`),
+      );
     assert.deepEqual(policies(compose()), []);
-    assert.deepEqual(policies(compose(), new Map(), false, [podOn(translated(compose()), 'web', 'h2')]), ['IfNotPresent h2']);
-    assert.deepEqual([policies(compose('pull_policy: always')), policies(compose(), knownImages, true)], [['Always undefined'], ['Always undefined']]);
+    assert.deepEqual(policies(compose(), new Map(), false, [podOn(translated(compose()), 'web', 'h2')]), [
+      'IfNotPresent h2',
+    ]);
+    assert.deepEqual(
+      [policies(compose('pull_policy: always')), policies(compose(), knownImages, true)],
+      [['Always undefined'], ['Always undefined']],
+    );
     assert.deepEqual(policies(compose('pull_policy: never'), knownImages, true), []);
   });
 
@@ -224,11 +269,15 @@ describe("a Compose project's images", () => {
       assert.deepEqual(recordedImages(result.objects), known);
       return result.container('web').image;
     };
-    assert.deepEqual([after(knownImages.get('web')!.id), after('docker.io/library/web@sha256:2')], ['web', 'web@sha256:2']);
+    assert.deepEqual(
+      [after(knownImages.get('web')!.id), after('docker.io/library/web@sha256:2')],
+      ['web', 'web@sha256:2'],
+    );
   });
 
   it('end the update if they cannot be pulled, but not if a kubelet does not report them', () => {
-    const outcome = (state: object) => outcomeOf({ metadata: {}, spec: { nodeName: 'a' }, status: { containerStatuses: [{ state }] } } as Json).type;
+    const outcome = (state: object) =>
+      outcomeOf({ metadata: {}, spec: { nodeName: 'a' }, status: { containerStatuses: [{ state }] } } as Json).type;
     assert.deepEqual(
       ['ErrImagePull', 'ContainerCreating', 'RunContainerError'].map((reason) => outcome({ waiting: { reason } })),
       ['failed', 'waiting', 'unknown'],
@@ -237,8 +286,12 @@ describe("a Compose project's images", () => {
 
   it('are reported within a limit, whatever they declare', () => {
     const many = Object.fromEntries(Array.from({ length: 5_000 }, (_, port) => [`${port}/tcp`, {}]));
-    const reported = (config: unknown) => parseImageReport(imageReportText({ id: 'a', settings: imageSettingsOf(config) }))?.settings;
-    assert.deepEqual(reported({ ExposedPorts: many, Volumes: { 'a/../b': {}, '/': {} }, Healthcheck: 7 }), { Volumes: ['/b'], ExposedPorts: [] });
+    const reported = (config: unknown) =>
+      parseImageReport(imageReportText({ id: 'a', settings: imageSettingsOf(config) }))?.settings;
+    assert.deepEqual(reported({ ExposedPorts: many, Volumes: { 'a/../b': {}, '/': {} }, Healthcheck: 7 }), {
+      Volumes: ['/b'],
+      ExposedPorts: [],
+    });
     assert.equal(reported({ Volumes: many }), undefined);
   });
 });

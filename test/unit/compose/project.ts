@@ -5,7 +5,7 @@ import type { Files } from '../../../src/compose/files.js';
 import { located } from '../../../src/compose/problems.js';
 import { readProject } from '../../../src/compose/read/project.js';
 import { plain } from '../../../src/compose/read/tree.js';
-import type { KnownImage } from '../../../src/compose/translate/images.js';
+import type { KnownImage } from '../../../src/compose/translate/options.js';
 import { objectsOf, translate, type TranslateOptions } from '../../../src/compose/translate/translate.js';
 
 // oxlint-disable-next-line typescript/no-explicit-any

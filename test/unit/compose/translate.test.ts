@@ -19,11 +19,11 @@ describe('translating a Compose project', () => {
     );
     refuses(
       web('volumes_from: [db]'),
-      /^compose.yaml:4: services.web.volumes_from: this key is unknown or cannot be translated$/,
+      /^compose.yaml:4: services.web.volumes_from\[0\]: the service "db" is not defined$/,
     );
     refuses(
       web('network_mode: service:vpn'),
-      /^compose.yaml:4: services.web.network_mode: "service:vpn" is not one of/,
+      /^compose.yaml:4: services.web.network_mode: the service "vpn" is not defined$/,
     );
     refuses(web('volumes: [data:/data]'), /"data" is not defined in the top-level volumes/);
     refuses(web('depends_on: [web]'), /depends_on forms a cycle: web -> web/);
@@ -113,17 +113,28 @@ describe('translating a Compose project', () => {
     );
   });
 
-  it('splits a directory over several objects, and refuses a file that fits in none', () => {
+  it('splits directories and files over several objects, up to a limit', () => {
     const compose = web('volumes: [./site:/site:ro]');
     const big = 'x'.repeat(600_000);
     assert.equal(translated(compose, { 'site/a': big, 'site/b/c': big }).all('ConfigMap').length, 2);
-    assert.throws(() => translated(compose, { 'site/a': big + big }), /site\/a is larger than 1 MB/);
+    const { sources } = translated(compose, { 'site/a': big + big }).pod('web').volumes[0].projected;
+    assert.deepEqual(
+      sources.map(({ configMap }: Json) => configMap.items[0].path),
+      ['a', 'a.skein-part-1'],
+    );
+    assert.throws(
+      () => translated(compose, { 'site/a': big.repeat(30) }),
+      /site\/a the project mounts more than 16 MiB/,
+    );
   });
 
-  it('does not publish a port of the loopback address', () => {
-    const { all, warnings } = translated(web('ports: ["127.0.0.1:5432:5432", "8080:80"]'));
+  it("publishes a port of the loopback address only on the pod's machine", () => {
+    const { all, warnings, container } = translated(web('ports: ["127.0.0.1:5433:5432", "8080:80"]'));
     assert.deepEqual(all('Service')[1].spec.ports, [{ name: 'tcp-8080', port: 8080, protocol: 'TCP', targetPort: 80 }]);
-    assert.match(warnings.join(), /a port on 127.0.0.1 is not published/);
+    assert.deepEqual(container('web').ports, [
+      { containerPort: 5432, protocol: 'TCP', hostIP: '127.0.0.1', hostPort: 5433 },
+    ]);
+    assert.match(warnings.join(), /a port on 127.0.0.1 is open only on the machine that runs the pod/);
   });
 
   it('publishes a host name with a certificate', () => {

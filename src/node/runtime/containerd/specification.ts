@@ -1,8 +1,7 @@
 /** Pure: what a sandbox or a container of ours is in the words of the OCI runtime specification. */
 import { ulimitsOf } from '../open-files.js';
-import type { Ulimit } from '../runtime.js';
 import { podCgroupOf } from '../pod-cgroups.js';
-import type { CgroupLimits, ContainerConfig, Mount, ProcessUser, SandboxConfig } from '../runtime.js';
+import type { CgroupLimits, ContainerConfig, Mount, ProcessUser, SandboxConfig, Ulimit } from '../runtime.js';
 import type { ImageConfig } from './manifests.js';
 import { defaultProfile, readProfile, type SeccompProfile } from './seccomp.js';
 import { idMappings, IDS_PER_POD } from './user-namespaces.js';

@@ -157,7 +157,11 @@ export function containerSpecification(
   setting: ContainerSetting,
 ): object {
   const { resources } = config;
-  const ulimits = ulimitsOf(config.ulimits, setting.openFiles).map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard }));
+  const ulimits = ulimitsOf(config.ulimits, setting.openFiles).map(({ name, soft, hard }) => ({
+    Name: name,
+    Soft: soft,
+    Hard: hard,
+  }));
   const granted = engineDevices(config.devices, setting.features);
   const start = 'start' in place ? place.start : undefined;
   return {

@@ -108,7 +108,10 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       programs = ({ attempt }) => ({ exitAfterMs: 1_000, exitCode: attempt === 0 ? 1 : 0 });
       await annotated({ 'skein.dev/restart': 'on-failure' });
       await pass(40);
-      assert.deepEqual([created.length, statusOf().state?.terminated?.exitCode, pod().status?.phase], [2, 0, 'Running']);
+      assert.deepEqual(
+        [created.length, statusOf().state?.terminated?.exitCode, pod().status?.phase],
+        [2, 0, 'Running'],
+      );
       await stop();
       await start();
       await pass(20);
@@ -130,7 +133,10 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
         { name: 'nofile', soft: 1024, hard: 4096 },
         { name: 'memlock', soft: -1, hard: -1 },
       ];
-      assert.deepEqual(created.map((one) => [one.stopSignal, one.ulimits]), [[37, ulimits]]);
+      assert.deepEqual(
+        created.map((one) => [one.stopSignal, one.ulimits]),
+        [[37, ulimits]],
+      );
       assert.match(statusOf(1).state?.waiting?.message ?? '', /rtprio needs the capability SYS_NICE/);
     });
 

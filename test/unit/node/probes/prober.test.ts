@@ -3,6 +3,8 @@ import type { Container, Pod } from '../../../../src/api/types/core-v1.js';
 import { Prober } from '../../../../src/node/probes/prober.js';
 import type { ProbeAnswer } from '../../../../src/node/probes/checks.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { eventually } from '../../../support/eventually.js';
+import { freePort } from '../../../support/ports.js';
 
 const POD: Pod = { metadata: { name: 'p', uid: 'u' } };
 const exec = { exec: { command: ['check'] } };
@@ -35,6 +37,18 @@ describe('prober', () => {
     prober.watch(POD, '192.0.2.9', [
       { id: 'c', startedAtMs: clock.nowMs(), spec: { name: 'web', ...spec }, before: undefined },
     ]);
+
+  it('lets a pod that names several ports start when none of them listens for 30 s', async () => {
+    const ports = [await freePort(), await freePort()];
+    const pod = { metadata: { ...POD.metadata, annotations: { 'skein.dev/await-ports': ports.join() } } };
+    const spec = { name: 'web', startupProbe: { tcpSocket: { port: ports[0]! }, failureThreshold: 1_000 } };
+    const started = (id: string, ageMs: number) => ({ id, startedAtMs: clock.nowMs() - ageMs, spec, before: undefined });
+    prober.watch(pod, '127.0.0.1', [started('young', 29_000), started('old', 30_000)]);
+    await clock.advance(0);
+    await eventually('both were probed', 5_000, () => events.length === 2 || undefined);
+    assert.deepEqual([prober.started('young'), prober.started('old')], [false, true]);
+    assert.ok(events.includes(`ProbeWarning: Startup probe warning: nothing listens on port ${ports.join(', ')}`));
+  });
 
   it('takes a container without probes as started and ready', () => {
     watch({});

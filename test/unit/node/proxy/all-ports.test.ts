@@ -49,7 +49,9 @@ describe('a Service with published ports', () => {
     }));
     const slice: EndpointSlice = { metadata: {}, addressType: 'IPv4', ports: [{ port: 53 }], endpoints };
     const [{ externalLocal, local, cluster }] = servicePorts(service, [slice], 'here') as [ServicePortState];
-    return externalLocal ? `direct to ${local.map(({ ip }) => ip).join()}` : `masqueraded to ${cluster.map(({ ip }) => ip).join()}`;
+    return externalLocal
+      ? `direct to ${local.map(({ ip }) => ip).join()}`
+      : `masqueraded to ${cluster.map(({ ip }) => ip).join()}`;
   };
 
   it("keeps the client's address where a ready pod is, and forwards elsewhere", () => {
