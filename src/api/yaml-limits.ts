@@ -5,7 +5,7 @@
 import { Lexer } from 'yaml';
 
 /**
- * The limit that the text exceeds, if any. Its depth is: open brackets, plus levels of indentation, plus the indicators of one line. A
+ * The limit that the text exceeds, if any. Its depth is: open brackets, plus levels of indentation, plus the open indicators of one line. A
  * sequence below a key may stand at the key's own indentation, so a text that passes nests less than `2 * depth + 2` deep. Reads no
  * further than it must.
  */
@@ -15,7 +15,8 @@ export function exceededYamlLimit(
 ): 'depth' | 'tokens' | undefined {
   let tokens = 0;
   const indents: number[] = [];
-  let brackets = 0;
+  /** For each open bracket, the indicators before it. */
+  const brackets: number[] = [];
   let indicators = 0;
   let atLineStart = true;
   let column = 0;
@@ -29,15 +30,16 @@ export function exceededYamlLimit(
       }
       if (isLexerMark) continue;
       atLineStart = false;
-      if (brackets === 0) {
+      if (brackets.length === 0) {
         while ((indents.at(-1) ?? -1) >= column) indents.pop();
         indents.push(column);
       }
     }
-    if (token === '{' || token === '[') brackets++;
-    else if (token === '}' || token === ']') brackets = Math.max(0, brackets - 1);
+    if (token === '{' || token === '[') brackets.push(indicators);
+    else if (token === '}' || token === ']') indicators = Math.min(indicators, brackets.pop() ?? indicators);
+    else if (token === ',') indicators = Math.min(indicators, brackets.at(-1) ?? indicators);
     else if (token === '-' || token === '?' || token === ':') indicators++;
-    if (brackets + indents.length + indicators > limits.depth) return 'depth';
+    if (brackets.length + indents.length + indicators > limits.depth) return 'depth';
     // Line ends, and scalars of several lines.
     if (token.endsWith('\n')) {
       atLineStart = true;

@@ -96,3 +96,11 @@ describe('reading a Compose project', () => {
     refuses({ 'compose.yaml': `#${' '.repeat(2 ** 20)}` }, /larger than 1 MiB/);
   });
 });
+
+describe('a Compose file on one line', () => {
+  it('may have any number of keys side by side', () => {
+    const environment = Object.fromEntries(Array.from({ length: 100 }, (_, index) => [`A${index}`, 'a']));
+    const files = { 'compose.yaml': JSON.stringify({ services: { web: { image: 'web', environment } } }) };
+    assert.deepEqual(ownAnswer({ files }).services.web.environment, environment);
+  });
+});
