@@ -116,7 +116,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
     { ...state, images, knownImages, dataNames: dataNames(existing, systemRandom) },
     warnings.add,
   );
-  const held = flags.discardContainerData ? [] : heldServices(whole, existing, machines.pods);
+  const held = flags.discardContainerData ? [] : heldServices(whole, existing, machines.pods, common.isDryRun);
   for (const one of held) {
     const at = child(child(project.model, 'services'), one.service.name)?.at ?? project.model.at;
     const key = `services.${one.service.name}`;

@@ -5,6 +5,7 @@
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { recordedImages } from '../../compose/translate/images.js';
+import { IMAGES_ANNOTATION } from '../../compose/translate/names.js';
 import type { ServicePlan, Translation } from '../../compose/translate/translate.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
 import { isWorkload } from './project-client.js';
@@ -27,20 +28,29 @@ function essenceOf(workload: KubeObject, { images }: ServicePlan) {
   return JSON.stringify([programs, names]);
 }
 
-export function heldServices({ services }: Translation, existing: readonly KubeObject[], pods: readonly Pod[]): Held[] {
+/** A dry run reads no image, so it cannot tell. */
+export function heldServices(
+  { services }: Translation,
+  existing: readonly KubeObject[],
+  pods: readonly Pod[],
+  isDryRun = false,
+): Held[] {
   return services.flatMap((service) => {
     const isOwn = (object: KubeObject) => serviceOf(object) === serviceOf(service.workload);
+    const isRead = (workload: KubeObject) => recordedImages([workload]).get(service.name)?.settings !== undefined;
     const live = existing.find((one) => isWorkload(one) && isOwn(one));
     const isRunning = pods.some((pod) => isOwn(pod) && pod.status?.phase === 'Running');
-    if (!live || !isRunning || recordedImages([live]).get(service.name)?.settings) return [];
+    if (!live || !isRunning || isRead(live)) return [];
     const volumes = templateOf(live)?.spec?.volumes ?? [];
     const kept = containersOf(live)
       .flatMap(({ volumeMounts = [] }) => volumeMounts)
       .filter(({ name }) => volumes.some((one) => one.name === name && (!one.emptyDir || one.emptyDir.medium)));
     const paths = service.unnamedPaths.filter((path) => kept.every(({ mountPath }) => mountPath !== path));
-    return paths.length > 0
-      ? [{ service, paths, isChanged: essenceOf(live, service) !== essenceOf(service.workload, service) }]
-      : [];
+    // The first `up` of this release replaces most pods, whether their files have changed or not.
+    const isEarlier = live.metadata.annotations?.[IMAGES_ANNOTATION] === undefined;
+    if (isEarlier && !isRead(service.workload) && !isDryRun) paths.push("its image's VOLUMEs, if there are any,");
+    const isChanged = essenceOf(live, service) !== essenceOf(service.workload, service);
+    return paths.length > 0 ? [{ service, paths, isChanged }] : [];
   });
 }
 

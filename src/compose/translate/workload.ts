@@ -44,7 +44,7 @@ export function workloadOf(draft: Draft): Workload {
   const version = { [VERSION_ANNOTATION]: shortHash([annotations, pod]) };
   const template = { metadata: { labels: { ...labels }, annotations: { ...annotations, ...version } }, spec: pod };
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
-  const images = records.length > 0 && { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
+  const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
   const notes = { ...annotationsOf(...members.map((one) => one.service.get('deploy').get('labels'))), ...images };
   if (isJob) {
     pod.restartPolicy = 'Never';

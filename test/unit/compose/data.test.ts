@@ -75,6 +75,13 @@ describe("a Compose project's data", () => {
       assert.equal(claimsOf(result, 'db'), 'db-anonymous');
     });
 
+    it("is assumed in an earlier release's container whose image cannot be read", () => {
+      const now = translated('services: {db: {image: db}}');
+      const earlier = { ...now.workload('db'), metadata: { ...now.workload('db').metadata, annotations: {} } };
+      const held = (live: Json) => heldServices(now.translation, [live], [podOn(now, 'db', 'h1')]).length;
+      assert.deepEqual([held(earlier), held(now.workload('db'))], [1, 0]);
+    });
+
     it('is not discarded with a container that was started without such a claim', () => {
       const old = translated('services: {db: {image: db}}');
       const held = (now: Result, live = old, pods = [podOn(old, 'db', 'h1')]) =>
