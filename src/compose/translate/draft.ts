@@ -33,6 +33,8 @@ export class Draft {
   isExclusive = false;
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices = new Map<string, string>();
+  /** It has a port of the machines. */
+  isPublished = false;
   image: KnownImage | undefined;
   /** Paths of the machine that hold its data, each with its mount. */
   readonly hostPaths = new Map<string, Field>();

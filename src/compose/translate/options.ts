@@ -10,7 +10,7 @@ export interface KnownImage extends ImageReport {
   readonly isPinned: boolean;
 }
 
-/** Where a service with paths or ports of a machine was put. It is remembered beyond `down`, as the data is. */
+/** Where a service with paths of a machine was put. It is remembered beyond `down`, as the data is. */
 export interface Home {
   readonly service: string;
   readonly paths: readonly string[];

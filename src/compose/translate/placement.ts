@@ -161,27 +161,39 @@ function tie(group: Group, machines: Machines, context: Context): Home[] {
   return homes;
 }
 
-/** Ports on 127.0.0.1 are meant for programs on the user's machine. The service may still fail over. */
-function prefer({ drafts }: Group, { nodes = [], homes }: Machines): Home[] {
-  const users = drafts.filter((draft) => [draft, ...draft.guests].some(({ container }) => container.ports));
+const preferredBy = ({ spec }: Pod) =>
+  spec?.affinity?.nodeAffinity?.preferredDuringSchedulingIgnoredDuringExecution?.[0]?.preference.matchExpressions?.[0]
+    ?.values ?? [];
+
+/**
+ * Only the machine of a pod opens its ports on 127.0.0.1, and passes on the addresses of its clients. So an update leaves a single replica
+ * with ports where its users expect it. It may still fail over.
+ */
+function prefer({ drafts }: Group, { nodes = [], pods }: Machines): void {
+  const members = drafts.flatMap((draft) => [draft, ...draft.guests]);
+  if (!members.some(({ isPublished, run }) => isPublished && run.replicas === 1)) return;
+  const own = pods.filter(({ metadata }) => drafts.some(({ name }) => metadata.labels?.[SERVICE_LABEL] === name));
+  const hasLoopback = members.some(({ container }) => container.ports);
   const values = firstOf(
-    homes.filter((home) => users.some(({ key }) => key === home.service)).flatMap((home) => home.nodes),
+    distinct(own.flatMap(preferredBy)),
+    hasLoopback ? [] : drafts.flatMap((draft) => nodesOf(pods, draft)),
     nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name ?? ''),
   ).slice(0, 1);
-  if (users.length === 0 || values.length === 0) return [];
+  if (values.length === 0) return;
   const preference = { matchExpressions: [{ key: HOSTNAME, operator: 'In' as const, values }] };
   for (const { pod } of drafts)
     pod.affinity = { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] } };
-  return users.map(({ key }) => ({ service: key, paths: [], nodes: values }));
 }
 
-/** Returns where the services are that belong to a machine. */
+/** Returns where the services are that are tied to a machine. */
 export function place(drafts: readonly Draft[], context: Context): Home[] {
   const machines = context.options.machines ?? { nodes: undefined, pods: [], homes: [] };
   const movable = drafts.filter(({ run }) => run.mode !== 'global');
   const homes = groupsOf(movable, context).flatMap((group) => {
     shareClaims(group, context);
-    return group.paths.length > 0 ? tie(group, machines, context) : prefer(group, machines);
+    if (group.paths.length > 0) return tie(group, machines, context);
+    prefer(group, machines);
+    return [];
   });
   for (const { pod, constraints } of drafts.filter((one) => one.constraints.length > 0)) {
     const required = { nodeSelectorTerms: [{ matchExpressions: constraints }] };

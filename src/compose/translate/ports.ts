@@ -191,6 +191,7 @@ export function addPorts(draft: Draft, aliases: readonly string[], discovery: Di
   for (const one of wanted.filter(({ ip }) => isLoopback(ip))) addLoopback(draft, one);
   const published = wanted.filter(({ ip, port }) => !isLoopback(ip) && !discovery.isReplaced(draft.key, port));
   addPublished(draft, published);
+  draft.isPublished = wanted.length > 0;
   if (routes.length > 0) addIngress(draft, routes);
   return {
     awaited: ports.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port),

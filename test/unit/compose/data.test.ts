@@ -166,6 +166,16 @@ volumes: {shared: }`;
       );
     });
 
+    it('has a counterpart in published ports, whose machine is only preferred', () => {
+      const text = 'services: {app: {image: x, ports: ["53:53"]}}';
+      const preferred = (result: Result) =>
+        result.pod('app').affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].preference
+          .matchExpressions[0].values;
+      const running = on({ pods: [podOn(translated(text), 'app', 'h2')] }, text);
+      const failedOver = on({ pods: [podOn(running, 'app', 'h1')] }, text);
+      assert.deepEqual([on({}, text), running, failedOver].map(preferred), [['h1'], ['h2'], ['h2']]);
+    });
+
     it('is looked for on the machine where up runs', () => {
       const nodes = [node('a', { conditions: [] }), node('b'), node('c', { addresses: [{ address: '192.0.2.3' }] })];
       assert.deepEqual(

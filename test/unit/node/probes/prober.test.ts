@@ -42,7 +42,12 @@ describe('prober', () => {
     const ports = [await freePort(), await freePort()];
     const pod = { metadata: { ...POD.metadata, annotations: { 'skein.dev/await-ports': ports.join() } } };
     const spec = { name: 'web', startupProbe: { tcpSocket: { port: ports[0]! }, failureThreshold: 1_000 } };
-    const started = (id: string, ageMs: number) => ({ id, startedAtMs: clock.nowMs() - ageMs, spec, before: undefined });
+    const started = (id: string, ageMs: number) => ({
+      id,
+      startedAtMs: clock.nowMs() - ageMs,
+      spec,
+      before: undefined,
+    });
     prober.watch(pod, '127.0.0.1', [started('young', 29_000), started('old', 30_000)]);
     await clock.advance(0);
     await eventually('both were probed', 5_000, () => events.length === 2 || undefined);
