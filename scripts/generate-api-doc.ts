@@ -5,18 +5,23 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { createAdminApi, type AdminDeps } from '../src/admin/routes.js';
+import { createAdminApi } from '../src/admin/routes.js';
 import { BACKUP_DEFINITIONS } from '../src/api/backups/definitions.js';
 import { apiVersionOf } from '../src/api/resource.js';
 import { KindRegistry } from '../src/api/schema/registry.js';
 import type { CustomResourceDefinition } from '../src/api/types/apiextensions-v1.js';
+import { backupRoutes } from '../src/backups/peer/store-backup.js';
 import type { Route } from '../src/control/apiserver/http/routes.js';
 import { gatewayDefinitions } from '../src/control/controllers/gateway/definitions/definitions.js';
 import { SNAPSHOT_DEFINITIONS } from '../src/control/controllers/volumesnapshot/definitions.js';
 import { manifestOf } from '../src/federation/definitions.js';
 import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/federation/links/inventory.js';
 import { PROTECTION_DEFINITION } from '../src/federation/protection/definition.js';
+import { linkRoutes } from '../src/federation/routes.js';
 import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/federation/services/resources.js';
+import { registryRoutes } from '../src/registry/server/routes.js';
+import { rotationRoutes } from '../src/rotation/feature.js';
+import { workerRoutes } from '../src/workers/peer/routes.js';
 
 export const API_DOC_PATH = fileURLToPath(new URL('../docs/api-reference.md', import.meta.url));
 
@@ -114,7 +119,11 @@ function routeRow(route: Route): string[] {
 
 function routeTable(): string {
   // Only the handlers use the dependencies, and none is called.
-  const { routes } = createAdminApi({} as AdminDeps);
+  const unused = {} as never;
+  const ofFeatures = [backupRoutes, linkRoutes, registryRoutes, rotationRoutes, workerRoutes].flatMap((routesOf) =>
+    routesOf(unused, unused),
+  );
+  const { routes } = createAdminApi(unused, { routes: ofFeatures });
   const stale = Object.keys(ROUTE_TEXTS).filter((key) => !routes.some((route) => keyOf(route) === key));
   if (stale.length > 0) throw new Error(`scripts/generate-api-doc.ts describes missing routes: ${stale.join(', ')}`);
   const sorted = routes.toSorted((a, b) => Number(a.path > b.path) - Number(a.path < b.path));

@@ -3,7 +3,7 @@
  * nodes have processors of their own; what an agent reads of its own copy of the cluster's state, they read of one that they share.
  */
 import type { MessagePort } from 'node:worker_threads';
-import { createKubelet } from '../../src/agent/kubelet.js';
+import { createKubelet } from '../../src/node/kubelet/node-kubelet.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { CONFIGMAPS, groupResourceOf, NODES, SERVICES, type ResourceRef } from '../../src/api/resource.js';
 import { parseFieldSelector } from '../../src/api/selectors/field.js';

@@ -3,7 +3,7 @@
  * runs a real kubelet over make-believe containers, all over HTTPS as a real one does. They share a machine, so they keep only their own
  * objects, and the digests of the shared ones.
  */
-import { joinAsWorker, type WorkerJoin } from '../../src/agent/worker/enrol.js';
+import { joinAsWorker, type WorkerJoin } from '../../src/workers/machine/enrol.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { NODES } from '../../src/api/resource.js';
 import type { Node } from '../../src/api/types/core-v1.js';

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import { agentProblems, tableProblems } from './agent.mjs';
 import { checkErasure } from './erasure.mjs';
 import { checkRegexes } from './regexes.mjs';
 
@@ -20,6 +21,13 @@ const sources = listed.stdout.split('\n').filter((file) => /\.tsx?$/.test(file) 
 const rules = JSON.parse(readFileSync('scripts/check/imports.json', 'utf8'));
 // The longest rule first, so that `security/ca` is found before `security`.
 const rooms = Object.keys(rules).sort((a, b) => b.length - a.length);
+/** What features do for commands that work on this machine. */
+const FEATURE_COMMANDS = [
+  'backups/restore-from-target.js',
+  'federation/third-site.js',
+  'workers/machine/leave.js',
+  'workers/role.js',
+];
 const roomOf = (path) => rooms.find((room) => path === room || path.startsWith(`${room}/`));
 
 /** The import table: a file may import its own room, `base`, and what its room's row names. */
@@ -35,7 +43,7 @@ function importProblems(file) {
     if (
       /^cli\/commands\/(agent|backup|restore|store|check|link-witness|install|uninstall|reset|upgrade)\.ts$/.test(path)
     )
-      allowed.push('agent', 'admin/offline', 'backups/restore-from-target.js', 'security/identity');
+      allowed.push('agent', 'admin/offline', 'security/identity', ...FEATURE_COMMANDS);
     if (!allowed.some((prefix) => to === prefix || to.startsWith(`${prefix}/`)))
       problems.push(`${file}: must not import ${target}`);
   }
@@ -55,7 +63,9 @@ function seamProblems(file) {
     );
 }
 
-report('imports', sources.flatMap(importProblems));
+report('imports', [...tableProblems(rules), ...sources.flatMap(importProblems)]);
+const wiring = sources.filter((file) => file.startsWith('src/agent/'));
+report('src/agent only wires', agentProblems(new Map(wiring.map((file) => [file, readFileSync(file, 'utf8')]))));
 report('clock and randomness only through base/', sources.flatMap(seamProblems));
 report('only the trash erases volume data', checkErasure(sources));
 report('regular expressions are linear', checkRegexes(sources));

@@ -5,7 +5,6 @@ import type { KindRegistry } from '../api/schema/registry.js';
 import type { APIService } from '../api/types/apiregistration-v1.js';
 import { metricText } from '../node/kubelet/server/prometheus-text.js';
 import type { ObjectReader } from '../store/object-store.js';
-import { backupMetrics } from '../backups/peer/health.js';
 import { VERSION } from '../api/features/build-version.js';
 
 const { major, minor, gitVersion, gitCommit, gitTreeState, buildDate, goVersion, compiler, platform } = VERSION;
@@ -53,7 +52,6 @@ export class ClusterMetrics {
     return [
       buildInfo(),
       this.objects(),
-      backupMetrics(this.store, this.clock.nowMs()),
       metricText('aggregator_unavailable_apiservice', 'gauge', 'APIServices marked as unavailable', unavailable),
     ].join('');
   }

@@ -5,45 +5,26 @@ import { rfc3339 } from '../base/clock.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
 import type { NetworkReport } from '../api/network-report.js';
 import type { Target } from '../control/apiserver/http/access.js';
+import { adminRoute, ADMIN_ROOT, json, WHO_AM_I } from '../control/apiserver/http/admin-routes.js';
 import { connectionOf } from '../control/apiserver/http/exchange.js';
-import { sendBytes, sendJson } from '../control/apiserver/http/response.js';
+import { sendBytes } from '../control/apiserver/http/response.js';
 import type { PathExtension, Route, RouteCall } from '../control/apiserver/http/routes.js';
 import type { Sessions } from '../security/authn/sessions.js';
 import { CA_PATH, JOIN_PATH, MAX_JOIN_BODY_BYTES, WITNESS_PATH } from '../security/ca/join-protocol.js';
 import type { JoinAnswer } from '../security/ca/join-server.js';
-import { sendBackup, type BackupDeps } from './backup-endpoint.js';
 import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
 import { answerConflicts, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
 import { DASHBOARD_PATH, type Dashboard } from './dashboard.js';
 import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from './history-endpoint.js';
-import { linkRoutes, type LinkRoutesDeps } from './link-routes.js';
 import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
 import type { PeerForwarder } from './peer-forwarding.js';
-import type { RotationCoordinator } from '../rotation/coordinator.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
-import { registryRoutes, type RegistryHandlers } from '../registry/server/routes.js';
-import { workerRoutes, type WorkerHandlers } from '../workers/peer/routes.js';
 
-const ROOT = '/skein/v1/';
 const [KIB, GIB] = [2 ** 10, 2 ** 30];
 const [SECOND, MINUTE, HOUR] = [1000, 60_000, 3_600_000];
 const MAX_TTL_SECONDS = 365 * 24 * 3600;
-
-/** Whoever may ask who they are may have a token that says it. */
-const WHO_AM_I: Target = {
-  verb: 'create',
-  path: {
-    group: 'authentication.k8s.io',
-    version: 'v1',
-    resource: 'selfsubjectreviews',
-    namespace: '',
-    name: '',
-    subresource: '',
-    rest: '',
-  },
-};
 
 /** Where the new machine reaches the cluster, or where this peer is to dial the new machine. */
 interface TokenReach {
@@ -81,45 +62,33 @@ export interface AdminDeps {
   removePeer(name: string, force: boolean): Promise<unknown>;
   /** Loads an image archive and returns the tags it brought. */
   importImage(archive: Readable): Promise<readonly string[]>;
-  readonly registry: () => Promise<RegistryHandlers>;
-  readonly workers: () => Promise<WorkerHandlers>;
-  /** Prepares this peer to come back as a worker, with that token, once it is removed. */
-  demote(token: string): Promise<void>;
   readonly history: HistoryDeps;
   readonly conflicts: ConflictsDeps;
-  readonly backup: BackupDeps;
   readonly logs: LogsDeps;
   /** What `skein chaos` may do to this peer. */
   readonly chaos: ChaosDeps;
   readonly upgrades: Upgrades;
-  readonly rotation: Pick<RotationCoordinator, 'status' | 'order'>;
   readonly dashboard: Dashboard;
   /** Turns a certificate into a token for some hours. */
   readonly sessions: Pick<Sessions, 'issue'>;
   readonly oidc: LoginDeps;
-  readonly links: LinkRoutesDeps;
 }
 
-export const createAdminApi = (deps: AdminDeps): PathExtension => ({
-  root: ROOT,
+export const createAdminApi = (
+  deps: AdminDeps,
+  features: Pick<PathExtension, 'routes' | 'upgrade'> = { routes: [] },
+): PathExtension => ({
+  ...features,
+  root: ADMIN_ROOT,
   routes: [
     ...anonymousRoutes(deps),
     ...userRoutes(deps),
     ...clusterRoutes(deps),
-    ...linkRoutes(deps.links),
     ...transferRoutes(deps),
-    ...registryRoutes(deps.registry, WHO_AM_I),
-    ...workerRoutes(deps.workers),
+    ...features.routes,
   ],
   preflight: (request, response) => deps.dashboard.allowPeerOrigin(request, response),
-  upgrade: (pathname, socket) => deps.links.upgrade(pathname, socket),
 });
-
-/** A handler whose result is the JSON body of the response. */
-const json =
-  (answer: (call: RouteCall) => unknown, code = 200) =>
-  async (call: RouteCall) =>
-    sendJson(call.request, call.response, code, await answer(call));
 
 /** Joining is guarded by the token in its body. */
 function anonymousRoutes(deps: AdminDeps): Route[] {
@@ -204,7 +173,7 @@ function userRoutes(deps: AdminDeps): Route[] {
     },
     {
       methods: ['POST'],
-      path: `${ROOT}sessions`,
+      path: `${ADMIN_ROOT}sessions`,
       access: () => WHO_AM_I,
       body: 'none',
       deadlineMs: MINUTE,
@@ -220,14 +189,6 @@ function userRoutes(deps: AdminDeps): Route[] {
 
 /** By default only cluster administrators are authorized for these paths. */
 function clusterRoutes(deps: AdminDeps): Route[] {
-  const route = (method: string, path: string, body: Route['body'], serve: Route['serve']): Route => ({
-    methods: [method],
-    path: ROOT + path,
-    access: 'path',
-    body,
-    deadlineMs: MINUTE,
-    serve,
-  });
   const createToken = ({ body }: RouteCall) => deps.tokens.create(ttlOf(body), roleOf(body), reachOf(body));
   const revokeToken = async ({ rest }: RouteCall) => {
     if (!(await deps.tokens.revoke(rest))) throw notFoundPath();
@@ -235,51 +196,31 @@ function clusterRoutes(deps: AdminDeps): Route[] {
   };
   const listTokens = async () => ({ items: await deps.tokens.list() });
   const removePeer = ({ rest, url }: RouteCall) => deps.removePeer(rest, url.searchParams.get('force') === 'true');
-  const demote = async ({ body }: RouteCall) => {
-    await deps.demote(body.toString());
-    return { role: 'worker' };
-  };
   const status = () => deps.status();
   const network = ({ url }: RouteCall) => deps.network(url.searchParams.get('test') === 'true');
   const upgradeState = () => deps.upgrades.state();
-  const rotationStatus = () => deps.rotation.status();
-  const rotate = ({ body }: RouteCall) => deps.rotation.order(body);
   const chaosState = () => describeChaos(deps.chaos);
   const chaos = ({ body }: RouteCall) => startChaos(deps.chaos, body);
   return [
-    route('GET', 'status', 'none', json(status)),
-    route('GET', 'network', 'none', json(network)),
-    route('GET', 'via/*', 'none', (call) => deps.forwarder.forward(call)),
-    route('GET', 'tokens', 'none', json(listTokens)),
-    route('POST', 'tokens', { maxBytes: 64 * KIB }, json(createToken, 201)),
-    route('DELETE', 'tokens/*', 'none', json(revokeToken)),
-    route('DELETE', 'peers/*', 'none', json(removePeer)),
-    route('POST', 'role', { maxBytes: 16 * KIB }, json(demote)),
-    route('GET', 'upgrade', 'none', json(upgradeState)),
-    route('GET', 'rotation', 'none', json(rotationStatus)),
-    route('POST', 'rotation', { maxBytes: 64 * KIB }, json(rotate, 202)),
-    route('GET', 'chaos', 'none', json(chaosState)),
-    route('POST', 'chaos', { maxBytes: 4 * KIB }, json(chaos, 202)),
+    adminRoute('GET', 'status', 'none', json(status)),
+    adminRoute('GET', 'network', 'none', json(network)),
+    adminRoute('GET', 'via/*', 'none', (call) => deps.forwarder.forward(call)),
+    adminRoute('GET', 'tokens', 'none', json(listTokens)),
+    adminRoute('POST', 'tokens', { maxBytes: 64 * KIB }, json(createToken, 201)),
+    adminRoute('DELETE', 'tokens/*', 'none', json(revokeToken)),
+    adminRoute('DELETE', 'peers/*', 'none', json(removePeer)),
+    adminRoute('GET', 'upgrade', 'none', json(upgradeState)),
+    adminRoute('GET', 'chaos', 'none', json(chaosState)),
+    adminRoute('POST', 'chaos', { maxBytes: 4 * KIB }, json(chaos, 202)),
   ];
 }
 
 /** Large uploads and downloads, also for cluster administrators. */
 function transferRoutes(deps: AdminDeps): Route[] {
-  const backup = (path: string, withKeys: boolean): Route => ({
-    methods: ['POST'],
-    path: ROOT + path,
-    access: 'path',
-    body: 'none',
-    deadlineMs: 6 * HOUR,
-    longRunning: true,
-    serve: ({ response }) => sendBackup(deps.backup, response, withKeys),
-  });
   return [
-    backup('backup', false),
-    backup('backup/keys', true),
     {
       methods: ['POST'],
-      path: `${ROOT}images`,
+      path: `${ADMIN_ROOT}images`,
       access: 'path',
       body: { maxBytes: 256 * GIB, streamed: true },
       deadlineMs: 6 * HOUR,
@@ -287,7 +228,7 @@ function transferRoutes(deps: AdminDeps): Route[] {
     },
     {
       methods: ['POST'],
-      path: `${ROOT}via/*`,
+      path: `${ADMIN_ROOT}via/*`,
       access: 'path',
       body: { maxBytes: MAX_ARCHIVE_BYTES, streamed: true },
       deadlineMs: HOUR,
@@ -295,7 +236,7 @@ function transferRoutes(deps: AdminDeps): Route[] {
     },
     {
       methods: ['POST'],
-      path: `${ROOT}upgrade`,
+      path: `${ADMIN_ROOT}upgrade`,
       access: 'path',
       body: { maxBytes: MAX_ARCHIVE_BYTES, streamed: true },
       deadlineMs: HOUR,

@@ -7,14 +7,15 @@ import { keepCompiledCode } from '../host/compiled-code.js';
 import { ownThreadPath, ThreadCpu } from '../host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../host/watchdog/work-board.js';
 import { WorkTracker } from '../host/watchdog/work-tracker.js';
-import type { WatchdogHandle } from './containment.js';
-import { STOP, type AgentThreadData, type FromAgentThread } from './thread-protocol.js';
+import type { WatchdogHandle } from '../cluster/quarantine/containment.js';
+import { STOP, type AgentThreadData, type FromAgentThread } from '../cluster/quarantine/thread-protocol.js';
+import type { AgentConfig } from './config.js';
 
 async function run(): Promise<void> {
   const port = parentPort;
   if (!port) throw new Error('the agent thread must be started by the watchdog');
   const post = (message: FromAgentThread) => port.postMessage(message);
-  const { config, board, unpublished, restarts } = workerData as AgentThreadData;
+  const { config, board, unpublished, restarts } = workerData as AgentThreadData<AgentConfig>;
   const stop = new AbortController();
   port.on('message', (message) => message === STOP && stop.abort(new Error('the agent was asked to stop')));
   keepCompiledCode(config.dataDir);

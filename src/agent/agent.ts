@@ -9,58 +9,38 @@
 import '../base/polyfill.js';
 import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
-import { CAPABILITIES } from '../api/capabilities.js';
 import { systemClock } from '../base/clock.js';
-import { ServiceGroup, type Service } from '../base/lifecycle.js';
+import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
 import { systemRandom } from '../base/random.js';
-import { KindRegistry } from '../api/schema/registry.js';
-import type { Node } from '../api/types/core-v1.js';
-import { createLogger } from '../observability/log.js';
+import type { MeshView } from '../cluster/mesh.js';
 import { PrometheusMetrics } from '../observability/metrics.js';
 import { OtlpTracer } from '../observability/tracing.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
-import { LevelDisk } from '../store/level-disk.js';
-import type { Replica } from '../store/replication/replica.js';
-import { SealedDisk } from '../store/sealed-disk.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
-import { createApi } from './api.js';
-import { createBackups } from '../backups/feature.js';
-import type { AgentBase } from './base.js';
+import { createApiServer } from './api-server.js';
 import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
-import { createContainment, failStopClock, type WatchdogHandle } from './containment.js';
+import type { WatchdogHandle } from '../cluster/quarantine/containment.js';
 import { createControlPlane } from './control-plane.js';
-import { PeerAllowlist, PeerAllowlistEnforcer, registeredNames } from '../cluster/peer-allowlist.js';
-import { Certificates } from '../security/identity/certificates.js';
-import { Keyring } from '../security/identity/keyring.js';
+import { PeerAllowlistEnforcer, registeredNames, unlessRemoved, removedText } from '../cluster/peer-allowlist.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
-import { enrol, type Enrolment, type MachineNames } from './identity.js';
-import { createKeyRotation } from '../rotation/feature.js';
+import { enrol, type Enrolment } from '../joining/enrolment.js';
 import { MachineAddress } from '../host/machine-address.js';
-import { listenHostOf, machineNames } from './machine-names.js';
-import { createFederation } from '../federation/feature.js';
-import { createMesh, type Mesh, type MeshView } from './mesh.js';
+import { listenHostOf, machineNames } from '../joining/machine-names.js';
+import { createFeatures, type PeerFeatures } from './features.js';
 import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { secondInstanceGuard } from '../cluster/second-instance.js';
 import { raisePriority } from '../host/priority.js';
 import { preflight } from '../installation/preflight.js';
-import { createSites } from './sites.js';
-import { createStore } from './store.js';
+import { createPeer, type Peer } from './peer.js';
+import { aborted, surviveUncaughtErrors, logOf, plainStartError, type AgentBase } from './process.js';
 import { StoreConditions } from '../cluster/store-damage.js';
-import { readNextStoreKey, storeKeyFor } from '../security/identity/store-key.js';
-import { WitnessSeal } from '../cluster/witness/witness-seal.js';
 import type { NodeSettings } from './node-settings.js';
-import type { RunOptions } from './run-options.js';
-import { createRegistry } from '../registry/feature.js';
-import { kubernetesIp } from './service-addresses.js';
-import { plainStartError, surviveUncaughtErrors } from './start-errors.js';
-import { createWorkers, workerAddresses } from '../workers/feature.js';
-import { WorkerDirectory } from '../workers/peer/directory.js';
+import type { RunOptions } from '../host/run-options.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
@@ -71,7 +51,7 @@ export async function runAgent(
   { signal, onProgress, onReady }: RunOptions,
   watchdog: WatchdogHandle,
 ): Promise<void> {
-  const log = createLogger({ level: config.logLevel, format: config.logFormat, nowMs: () => systemClock.nowMs() });
+  const log = logOf(config);
   const metrics = new PrometheusMetrics();
   metrics.collectProcess(systemClock);
   const tools = { clock: systemClock, random: systemRandom, log, metrics };
@@ -91,9 +71,14 @@ export async function runAgent(
   onProgress?.();
   const failure = new AbortController();
   const place = { address, names, kernelEvents };
-  const { agent, replica } = await assemble(base, config, place, enrolment, watchdog, (error) => failure.abort(error));
+  const peer = await createPeer(base, config, place, enrolment, watchdog);
+  const agent = new ServiceGroup(
+    'agent',
+    servicesOf(peer, enrolment, (error) => failure.abort(error)),
+    log,
+  );
   // Also while it starts: some parts do that by asking the sequencer.
-  const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => replica.windDown());
+  const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => peer.replica.windDown());
   onProgress?.();
   await tracing?.start();
   try {
@@ -125,207 +110,44 @@ function createTracing(tools: AgentBase, config: AgentConfig): OtlpTracer | unde
   return new OtlpTracer(tools, { endpoint, samplesPerMillion, resource });
 }
 
-const removedText = (dataDir: string) =>
-  `this machine was removed from the cluster; to bring it back, empty ${dataDir} and join with a new token`;
-
-const aborted = (signal: AbortSignal) =>
-  new Promise<void>((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener('abort', () => resolve(), { once: true });
-  });
-
-/** Where this machine is, and how that is noticed to change. */
-interface Place {
-  readonly address: MachineAddress;
-  readonly names: () => MachineNames;
-  readonly kernelEvents: Service & Pick<KernelEvents<string>, 'onChange'>;
-}
-
-async function assemble(
-  base: AgentBase,
-  config: AgentConfig,
-  { address, names, kernelEvents }: Place,
-  enrolment: Enrolment,
-  watchdog: WatchdogHandle,
-  onFailure: (error: unknown) => void,
-): Promise<{ readonly agent: ServiceGroup; readonly replica: Replica }> {
-  const { identity } = enrolment;
-  const keyring = new Keyring(base, identity, enrolment.ca);
-  const registry = KindRegistry.load();
-  const gate = new PeerAllowlist();
-  const listenHost = listenHostOf(config, address);
-  const mesh = createMesh(base, config, address, listenHost, enrolment, gate, {
-    apiPort: config.apiPort,
-    kubeletPort: config.kubeletPort,
-    version: VERSION.gitVersion,
-    ...(config.safeMode ? { safeMode: true } : {}),
-  });
-  // Before it connects: an agent without this attribute is taken for a release that cannot encrypt.
-  mesh.peerMesh.setAttribute(CAPABILITIES.encryptedPaths, config.podNetwork);
-  const disk = new SealedDisk(
-    new LevelDisk(join(config.dataDir, 'store')),
-    await storeKeyFor(config.dataDir),
-    await readNextStoreKey(config.dataDir),
-  );
-  const seal = new WitnessSeal(keyring.secrets);
-  const storeBase = { ...base, clock: failStopClock(base.clock, watchdog) };
-  const store = createStore(storeBase, config, enrolment, mesh, registry, disk, seal);
-  const { replica } = store;
-  mesh.gossipState(replica);
-  const directory = new WorkerDirectory();
-  const lifeMs = config.certificateHours * 3_600_000;
-  const request = () => {
-    const { addresses: own, dnsNames } = names();
-    const serviceIp = kubernetesIp(identity.serviceCidr);
-    return { addresses: [...own, ...workerAddresses(directory)], dnsNames, serviceIp, lifeMs };
-  };
-  const certificates = new Certificates(base, keyring, {
-    dataDir: config.dataDir,
-    apiUrl: () => `https://${config.listenAddress ?? address.own}:${config.apiPort}`,
-    request,
-    lifeMs,
-  });
-  // Loaded on demand: the policy's schema costs memory.
-  const audit =
-    config.auditPolicyFile === undefined ? undefined : (await import('./audit.js')).createAudit(base, config);
-  const sites = createSites(
-    base,
-    { mesh, objects: replica, certificates, address, workers: directory },
-    config,
-    listenHost,
-  );
-  const { addresses } = sites;
-  const api = createApi(
-    base,
-    config,
-    address,
-    { ...enrolment, certificates, keyring },
-    mesh,
-    sites,
-    store,
-    registry,
-    audit,
-  );
-  const { client, serviceAccounts } = api;
-  const rotation = createKeyRotation(base, {
-    dataDir: config.dataDir,
-    request,
-    keyring,
-    certificates,
-    mesh,
-    gate,
-    replica,
-    disk,
-    client,
-    serviceAccounts,
-  });
+/** In the order to start them. `onFailure` ends the agent. */
+function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown) => void): Service[] {
+  const { base, config, identity, keyring, certificates, address, gate, mesh, sites, replica, api } = peer;
   const { nodeName, peerId } = identity;
-  const workers = createWorkers(base, config, {
-    identity,
-    ca: () => keyring.ca,
-    rotation,
-    certificates,
-    mesh,
-    replica,
-    api,
-    directory,
-    onFailure,
-  });
+  const { dataDir } = config;
   const apiDeps = { ...base, client: api.client };
-  const containment = createContainment(
-    { ...apiDeps, membership: mesh.membership, keyring, renewals: certificates, watchdog, addresses },
-    config,
-  );
-  const supervised = { ...base, supervisor: containment.supervisor };
-  const tokenKeys = {
-    isCurrent: (token: string) => serviceAccounts.keys.isCurrent(token),
-    onChange: (listener: () => void) => keyring.onKeysChange(listener),
-  };
-  const nodeDeps = { ...supervised, client: api.client, tokenKeys };
+  const features = createFeatures(peer, onFailure);
   const ipv6 = new ClusterIpv6Setting(apiDeps, { prefix: config.ipv6Prefix, clusterId: identity.clusterId });
-  const peerServers = () =>
-    mesh.membership
-      .members()
-      .filter(({ liveness, id, witness }) => liveness !== 'dead' && id !== mesh.transport.self.id && !witness)
-      .map(({ name, attributes }) => ({
-        name,
-        server: `${String(attributes['address'])}:${String(attributes['kubeletPort'])}`,
-      }));
-  const isCurrent = () => replica.view !== undefined;
-  const images = createRegistry(nodeDeps, { config, nodeName, sites, peerServers, isCurrent });
-  const backups = createBackups(
-    { ...apiDeps, replica, reads: api.reads, servers: sites.servers, registry: images.parts, keyring, rotation },
-    identity,
-    config.dataDir,
-  );
-  const nodeSettings: NodeSettings = {
-    config,
-    nodeName,
-    address,
-    listenHost,
-    kernelEvents,
-    clusterCidr: identity.clusterCidr,
-    serviceCidr: identity.serviceCidr,
-    ipv6,
-    certificates,
-    peerMesh: workers.pathMesh,
-    sites,
-    peerServers,
-    isCurrent,
-    registeredPeers: () => registeredNames(replica.registry, mesh.transport),
-    registry: images,
-    handlers: { ...images.blobHandlers, ...backups.handlers },
-    access: api,
-  };
+  const nodeSettings = nodeSettingsOf(peer, features, ipv6);
+  const endPods = () => vacateNode(peer.nodeDeps, nodeSettings);
   const node = new NodeNameClaim(
     {
       ...base,
       registry: () => replica.registry,
-      isCurrent: () => replica.view !== undefined,
-      create: () => createNode(nodeDeps, nodeSettings),
-      endPods: () => vacateNode(nodeDeps, nodeSettings),
+      isCurrent: peer.isCurrent,
+      create: () => createNode(peer.nodeDeps, nodeSettings),
+      endPods,
       tell: (displaced) => mesh.describe({ displaced }),
     },
     { id: peerId, name: nodeName },
-    config.dataDir,
+    dataDir,
   );
-  const federation = createFederation(nodeDeps, {
-    config,
-    nodeName,
-    clusterId: identity.clusterId,
-    mesh: mesh.peerMesh,
-    tls: () => certificates.tls,
-    calls: sites.servers.calls,
-    registry: images.own,
-    hosts: addresses,
-    ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,
-  });
-  const server = api.createServer(
-    {
-      importImage: (archive) => node.importImage(archive),
-      registry: images.handlers,
-      backup: backups.store,
-      workers,
-      rotation,
-      links: federation.routes,
-    },
-    () => [...containment.warnings(), ...federation.warnings()],
-  );
+  const server = createApiServer(peer, features, (archive) => node.importImage(archive));
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
-    onFailure(new Error(removedText(config.dataDir))),
+    onFailure(new Error(removedText(dataDir))),
   );
-  const meshView: MeshView = { ...mesh, podAnswers: (pod) => mesh.podAnswers(addresses.reachablePod(pod)) };
+  const meshView: MeshView = { ...mesh, podAnswers: (pod) => mesh.podAnswers(sites.addresses.reachablePod(pod)) };
   const control = createControlPlane(
-    supervised,
+    peer.supervised,
     config,
     { identity, keyring, ipv6 },
     meshView,
-    store,
-    { ...api, whileElected: federation.whileElected, backups: backups.controllers },
-    registry,
+    peer,
+    { ...api, features },
+    peer.registry,
     onFailure,
   );
-  const damage = new StoreConditions({ ...base, client: api.client, replica }, config.dataDir, identity.nodeName);
+  const damage = new StoreConditions({ ...apiDeps, replica }, dataDir, nodeName);
   const search = new PeerSearch(
     {
       ...base,
@@ -336,58 +158,43 @@ async function assemble(
     },
     config.p2pPort,
   );
-  const move = followAddress(address, certificates, mesh);
-  const onlyInstance = secondInstanceGuard(
-    { ...base, transport: mesh.transport, replica, endPods: () => vacateNode(nodeDeps, nodeSettings), onFailure },
-    nodeName,
-    config.dataDir,
-  );
-  const services = [
-    onlyInstance,
-    kernelEvents,
+  return [
+    secondInstanceGuard({ ...base, transport: mesh.transport, replica, endPods, onFailure }, nodeName, dataDir),
+    peer.kernelEvents,
     address,
     sites.reports,
-    rotation.service.early,
+    ...features.services('beforeMesh'),
     ...mesh.services,
     replica,
     api.release,
     search,
     gatekeeper,
-    unlessRemoved(() => gate.isRevoked(peerId), config.dataDir),
+    unlessRemoved(() => gate.isRevoked(peerId), dataDir),
     certificates,
-    move,
+    // The certificate comes first: whoever hears of a new address may come at once.
+    subscription('new-addresses', () =>
+      address.onChange(() => void certificates.refresh().then(() => mesh.announce())),
+    ),
     api.followers,
-    workers.service,
+    ...features.services('beforeApi'),
     server,
-    ...containment.services,
-    rotation.service,
-    ...(config.safeMode ? control : [ipv6, ...control, damage, images.service, federation.service, node]),
+    ...peer.containment.services,
+    ...features.services('afterApi'),
+    ...(config.safeMode ? control : [ipv6, ...control, damage, ...features.services('beforeNode'), node]),
   ];
-  return { agent: new ServiceGroup('agent', services, base.log), replica };
 }
 
-/** A machine that knows of its removal from an earlier run starts nothing more: its pods run elsewhere by now. */
-function unlessRemoved(isRemoved: () => boolean, dataDir: string): Service {
+function nodeSettingsOf(peer: Peer, features: PeerFeatures, ipv6: ClusterIpv6Setting): NodeSettings {
+  const { config, address, listenHost, kernelEvents, certificates, sites, peerServers, isCurrent } = peer;
+  const { nodeName, clusterCidr, serviceCidr } = peer.identity;
+  const machine = { config, nodeName, address, listenHost, kernelEvents, certificates };
+  const cluster = { clusterCidr, serviceCidr, ipv6, sites, peerServers, isCurrent };
   return {
-    name: 'not-removed',
-    start: () => (isRemoved() ? Promise.reject(new Error(removedText(dataDir))) : Promise.resolve()),
-    stop: () => Promise.resolve(),
-  };
-}
-
-/** What a new address of this machine leads to; its Node object follows by itself. */
-function followAddress(address: MachineAddress, certificates: Certificates, mesh: Mesh): Service {
-  let ignore: () => void = () => undefined;
-  return {
-    name: 'new-addresses',
-    start: () => {
-      // The certificate first: whoever hears of the address may come at once.
-      ignore = address.onChange(() => void certificates.refresh().then(() => mesh.announce()));
-      return Promise.resolve();
-    },
-    stop: () => {
-      ignore();
-      return Promise.resolve();
-    },
+    ...machine,
+    ...cluster,
+    ...features.node,
+    registeredPeers: () => registeredNames(peer.replica.registry, peer.mesh.transport),
+    handlers: features.nodeHandlers,
+    access: peer.api,
   };
 }

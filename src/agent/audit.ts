@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { AuditLog } from '../control/apiserver/audit/audit-log.js';
 import { AuditFile } from '../control/apiserver/audit/log-file.js';
 import { readAuditPolicy } from '../control/apiserver/audit/policy.js';
-import type { AgentBase } from './base.js';
 import type { AgentConfig } from './config.js';
+import type { AgentBase } from './process.js';
 
 /** Events that wait for a slow disk, in bytes; what comes beyond is dropped and counted. */
 const BUFFER_BYTES = 16 * 2 ** 20;

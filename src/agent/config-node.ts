@@ -1,27 +1,10 @@
 /** The settings that describe this machine's Node: labels, taints and its cloud provider. */
 import * as z from 'zod';
 import { labelValue, qualifiedName } from '../api/names.js';
-import type { Taint } from '../api/types/core-v1.js';
 import { isRecord } from '../base/is-record.js';
+import { parseLabel, parseTaint, EFFECTS } from '../node/kubelet/node-options.js';
 
 const MAX_ENTRIES = 64;
-const EFFECTS = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'] as const;
-
-function splitAt(text: string, separator: string): [string, string] {
-  const at = text.indexOf(separator);
-  return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
-}
-
-/** `key=value`; the value may be empty. */
-export const parseLabel = (text: string): [key: string, value: string] => splitAt(text, '=');
-
-/** `key[=value]:Effect`; undefined without a known effect. */
-export function parseTaint(text: string): Taint | undefined {
-  const [label, written] = splitAt(text, ':');
-  const [key, value] = parseLabel(label);
-  const effect = EFFECTS.find((one) => one === written);
-  return effect && { key, ...(value === '' ? {} : { value }), effect };
-}
 
 const labelProblem = (key: string, value = '') => [...qualifiedName(key), ...labelValue(value)][0];
 

@@ -9,7 +9,7 @@ import { parse as parseYaml } from 'yaml';
 import * as z from 'zod';
 import { hasJoined } from '../security/ca/has-identity.js';
 import { parseCidr } from '../base/ipv4.js';
-import { DEFAULT_CLUSTER_CIDR } from './pod-range.js';
+import { DEFAULT_CLUSTER_CIDR } from '../joining/pod-range.js';
 import { isClusterPrefix } from '../api/cluster-ipv6.js';
 import { canonicalNetwork } from '../node/ingress/emitter.js';
 import { parseOffer } from '../node/devices/offers.js';

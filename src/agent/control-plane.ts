@@ -1,11 +1,12 @@
 /** The control-plane roles of this peer, run while the view gives them to it, and what shows and reports them. */
-import { ServiceGroup, type Service } from '../base/lifecycle.js';
+import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
-import { groupResourceOf, NODES, type ResourceRef } from '../api/resource.js';
+import { NODES } from '../api/resource.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
+import type { MeshView } from '../cluster/mesh.js';
 import type { FrontProxyAuthority } from '../control/controllers/extensionauthentication/controller.js';
 import { challengeProbe } from '../control/controllers/gateway/acme/challenge-probe.js';
 import { acmeIssuer } from '../control/controllers/gateway/acme/issuer.js';
@@ -14,14 +15,16 @@ import {
   createPodCidrAllocator,
   type PodCidrAllocatorDeps,
 } from '../control/controllers/nodeipam/pod-cidr-allocator.js';
+import { deletable, customResources, builtInVersions } from '../control/controllers/served-kinds.js';
 import { createScheduler } from '../control/scheduler/scheduler.js';
+import type { Features } from '../feature/feature.js';
 import type { ClusterCa } from '../security/ca/authority.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Keyring } from '../security/identity/keyring.js';
 import type { MachineWatch } from '../p2p/machine-watch.js';
 import type { Api } from './api.js';
-import type { Backups } from '../backups/feature.js';
-import type { ComponentBase } from './base.js';
+import type { ComponentBase } from '../client/component.js';
+import { machinePorts, type MachinePorts } from './config-values.js';
 import type { AgentConfig } from './config.js';
 import { createMergeReporter } from '../cluster/partition-warnings.js';
 import {
@@ -30,8 +33,6 @@ import {
   createNodeLiveness,
   nodesWithoutKubelet,
 } from '../cluster/liveness.js';
-import { machinePorts, type MachinePorts } from './machine-ports.js';
-import type { MeshView } from './mesh.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
 import { MajorityWatch } from '../cluster/majority-watch.js';
 import { serviceEndpointOf } from '../cluster/network/path-summary.js';
@@ -41,7 +42,7 @@ import type { Store } from './store.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { nativeScript } from '../host/native.js';
 import { dnsNetwork } from '../dns-providers/network.js';
-import { dnsIp, kubernetesIp } from './service-addresses.js';
+import { dnsIp, kubernetesIp } from '../api/service-addresses.js';
 
 /** After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in milliseconds. */
 const UNKNOWN_GRACE_MS = 15_000;
@@ -59,14 +60,12 @@ export type ControlPlaneSettings = Pick<
   AgentConfig,
   'eventTtlMinutes' | 'silentSeconds' | 'ingress' | 'ingressHttpPort' | 'ingressHttpsPort' | 'loadBalancer'
 > &
-  Partial<Pick<AgentConfig, 'safeMode' | 'cloudLoadBalancers' | 'registryRetentionDays' | 'clusterDomain'>> &
+  Partial<Pick<AgentConfig, 'safeMode' | 'cloudLoadBalancers' | 'clusterDomain'>> &
   MachinePorts;
 
 type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorizer' | 'aggregation' | 'metricsApis'> & {
   readonly frontProxy: FrontProxyAuthority;
-  readonly backups?: Backups['controllers'];
-  /** What else runs during a term of the `controllers` role. */
-  readonly whileElected?: (environment: ComponentBase & Pick<Api, 'client'>) => Service;
+  readonly features?: Pick<Features, 'controllers' | 'whileElected'>;
 };
 
 /** In the order to start them. `onFailure` is told when the store's disk fails. */
@@ -97,28 +96,19 @@ export function createControlPlane(
   const leases = new RoleLeases({ ...base, client: api.client }, place);
   const minority = new MajorityConditions({ ...base, client: api.client, replica }, place);
   const events = createEventRecorder({ ...base, client: api.client }, { component: 'skein' });
-  let unsubscribe: () => void = () => undefined;
-  const listeners: Service = {
-    name: 'view-listeners',
-    start: () => {
-      unsubscribe = replica.subscribe({
-        onView: (view) => {
-          // Another sequencer may have given out addresses that are not applied here yet.
-          writes.reset();
-          roles.onView(view);
-          leases.onView(view);
-          minority.onChange();
-        },
-        onMerge: createMergeReporter({ reader: replica, metrics, events }),
-        onFailure: (error) => onFailure(new Error(`the disk failed: ${errorText(error)}`, { cause: error })),
-      });
-      return Promise.resolve();
-    },
-    stop: () => {
-      unsubscribe();
-      return Promise.resolve();
-    },
-  };
+  const listeners = subscription('view-listeners', () =>
+    replica.subscribe({
+      onView: (view) => {
+        // Another sequencer may have given out addresses that are not applied here yet.
+        writes.reset();
+        roles.onView(view);
+        leases.onView(view);
+        minority.onChange();
+      },
+      onMerge: createMergeReporter({ reader: replica, metrics, events }),
+      onFailure: (error) => onFailure(new Error(`the disk failed: ${errorText(error)}`, { cause: error })),
+    }),
+  );
   if (settings.safeMode) return [watch, listeners];
   return [watch, majority, roles, leases.controller, minority, listeners];
 }
@@ -193,7 +183,7 @@ function roleFactories(
         },
         nodeLifecycle: { unknownGraceMs: UNKNOWN_GRACE_MS, silentMs, podAnswers },
         taintEviction: { unknownGraceMs: UNKNOWN_GRACE_MS, silentMs },
-        registryRetentionDays: settings.registryRetentionDays,
+        more: (deps) => api.features?.controllers(deps) ?? [],
         eventTtl: { ttlMs: settings.eventTtlMinutes * 60_000 },
         ingress: settings.ingress,
         gateways: { reservedPorts: machinePorts(settings), pools: settings.loadBalancer },
@@ -210,38 +200,8 @@ function roleFactories(
         { ...environment, nodes, events: recorder, ...(ipv6 ? { ipv6 } : {}) },
         { clusterCidr },
       );
-      const others = api.whileElected ? [api.whileElected(environment)] : [];
-      const backups = api.backups ? [api.backups(environment)] : [];
-      return new ServiceGroup('controllers', [controllers, allocator, nodes, ...backups, ...others], base.log);
+      const features = api.features?.whileElected(environment) ?? [];
+      return new ServiceGroup('controllers', [controllers, allocator, nodes, ...features], base.log);
     },
   };
-}
-
-/** Everything that can be listed, watched and deleted, each once: as it is stored. */
-function deletable(registry: KindRegistry): ResourceRef[] {
-  const needed = ['list', 'watch', 'delete'];
-  const builtIn = registry
-    .all()
-    .filter(({ verbs, custom, view }) => !custom && view === undefined && needed.every((verb) => verbs.includes(verb)));
-  return [...builtIn, ...customResources(registry)];
-}
-
-/** Whatever versions of it are served, a custom resource is looked at as it is stored. */
-function customResources(registry: KindRegistry): ResourceRef[] {
-  const stored = new Map<string, ResourceRef>();
-  for (const { custom, view } of registry.all()) {
-    if (custom && view !== undefined) stored.set(groupResourceOf(view.storage), view.storage);
-  }
-  return [...stored.values()];
-}
-
-/** Groups and versions of kinds that no definition made. */
-function builtInVersions(registry: KindRegistry): { group: string; version: string }[] {
-  const known = new Map(
-    registry
-      .all()
-      .filter(({ custom }) => !custom)
-      .map(({ group, version }) => [`${group}/${version}`, { group, version }]),
-  );
-  return [...known.values()];
 }

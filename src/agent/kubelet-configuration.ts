@@ -3,8 +3,8 @@ import { X509Certificate } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
 import { metricText } from '../node/kubelet/server/prometheus-text.js';
 import type { Certificates } from '../security/identity/certificates.js';
+import { logDirectoryOf } from './config-values.js';
 import type { AgentConfig } from './config.js';
-import { logDirectoryOf } from './pod-logs.js';
 
 const MAX_PODS = 110;
 

@@ -6,7 +6,7 @@ import type { MachineFacts } from '../host/machine-facts.js';
 import { KubeletServer } from '../node/kubelet/server/kubelet-server.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { buildInfo } from '../admin/cluster-metrics.js';
-import { type NodeDeps } from './kubelet.js';
+import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { certificateLife, isKubeletMetric, kubeletConfiguration } from './kubelet-configuration.js';
 import { callerOf, kubeletAuthorization } from '../security/authz/kubelet-access.js';
 import { releaseHandlers } from '../admin/upgrades.js';
@@ -14,12 +14,12 @@ import { PrometheusMetrics } from '../observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
 import type { NodeSettings } from './node-settings.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
-import type { NodeVolumes } from './volumes.js';
+import type { NodeVolumes } from '../node/volumes/node-volumes.js';
 import { machineSpec } from '../node/kubelet/server/machine-spec.js';
 import { cachedInventory } from '../host/inventory.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import { methodServer } from '../client/node-calls/server.js';
-import { dnsIp } from './service-addresses.js';
+import { dnsIp } from '../api/service-addresses.js';
 
 export interface KubeletServerParts {
   readonly kubelet: Kubelet;

@@ -11,12 +11,11 @@ import { NetlinkProgram } from '../node/network/netlink/program.js';
 import { NodeNetwork } from '../node/network/network.js';
 import { createProxy } from '../node/proxy/proxy.js';
 import { DnsHeartbeat } from '../node/proxy/dns-heartbeat.js';
-import { runsPods } from './config-values.js';
-import { machinePorts } from './machine-ports.js';
-import { type NodeDeps } from './kubelet.js';
+import { runsPods, machinePorts } from './config-values.js';
+import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { NodeDns } from '../node/dns/node-dns.js';
 import type { NodeSettings } from './node-settings.js';
-import { dnsIp } from './service-addresses.js';
+import { dnsIp } from '../api/service-addresses.js';
 
 const DEFAULT_READ_ONLY_PORT = 10_255;
 

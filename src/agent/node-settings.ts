@@ -6,7 +6,7 @@ import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import type { AgentConfig } from './config.js';
 import { type KubeletAccess } from '../security/authz/kubelet-access.js';
 import type { MachineAddress } from '../host/machine-address.js';
-import type { Sites } from './sites.js';
+import type { Sites } from '../cluster/network/sites.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 

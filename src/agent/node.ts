@@ -1,34 +1,36 @@
 /** What this machine runs as a node. Each part is created from those above it, and they start in the order listed at the end. */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createNodeFeatures } from '../feature/node-feature.js';
+import { createNodeFederation } from '../federation/node-feature.js';
 import { launchedCommand } from '../host/launcher.js';
-import { ServiceGroup, type Service } from '../base/lifecycle.js';
+import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { Informer } from '../client/informer.js';
-import { createEventRecorder } from '../client/event-recorder.js';
+import { createEventRecorder, nodeReference } from '../client/event-recorder.js';
 import { AddressHolder } from '../node/addresses/address-holder.js';
-import { NodeNetwork } from '../node/network/network.js';
+import { removeNetwork, type NodeNetwork } from '../node/network/network.js';
+import { guarded } from '../node/policy/guarded-runtime.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { runsPods } from './config-values.js';
-import { nodeReference } from './eviction.js';
-import { type NodeDeps } from './kubelet.js';
+import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { readMachineFacts } from '../host/machine-facts.js';
 import { leaveFormerRuntime } from '../node/runtime/previous-runtime.js';
 import { endPods } from '../node/runtime/leftover-pods.js';
 import type { LocalNode } from '../cluster/node-name-claim.js';
-import { createPolicies, guarded, removePolicies } from './policy.js';
+import { createPolicies, removePolicies } from '../node/policy/node-policies.js';
 import { createPodLogs } from './pod-logs.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
-import { createNodeVolumes } from './volumes.js';
+import { createNodeVolumes } from '../node/volumes/node-volumes.js';
 import { EventEmitter } from 'node:events';
-import { lazyHandlers } from '../client/node-calls/calls.js';
 import type { NodeSettings } from './node-settings.js';
 import { createNodeNetworking } from './node-networking.js';
 import { createRuntime } from './runtime.js';
 import { createKubeletServer } from './kubelet-server.js';
-import { createFence } from './fence.js';
 import { createPodManagement } from './pod-management.js';
+
+/** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
+const NODE_FEATURES = [createNodeFederation];
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
   const { config, nodeName, registeredPeers = () => undefined } = settings;
@@ -48,17 +50,17 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const policies =
     network &&
     createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
-  const hasPods = (namespace: string): boolean =>
-    kubelet.running().some(({ pod }) => pod.metadata.namespace === namespace);
-  // Inside: the permit is checked after all waiting for policies.
-  const fence = createFence({ ...deps, runtime: engine, hasPods }, { nodeName, dataDir: config.dataDir });
-  const runtime = policies ? guarded(fence.runtime, policies) : fence.runtime;
   const volumes = createNodeVolumes({ ...deps, nodes, calls: servers.calls, registeredPeers }, { ...config, nodeName });
+  // The features are inside the wait for policies, so that a permit to start is checked last.
+  const inputs = { ...deps, runtime: engine, claims: volumes.claims };
+  const features = createNodeFeatures(NODE_FEATURES, inputs, { nodeName, dataDir: config.dataDir });
+  const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
-    { nodes, runtime, volumes: { claims: fence.excusing(volumes.claims) }, networking, facts, onStatusChange },
+    { nodes, runtime, volumes: features, networking, facts, onStatusChange },
     settings,
   );
+  const attached = features.attach({ kubelet, images, volumes });
   status.on('change', () => registration.refresh());
   const podLogs = createPodLogs(
     { ...deps, runtime },
@@ -66,15 +68,12 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     nodeName,
     (namespace, name) => kubelet.find(namespace, name)?.pod,
   );
-  const prefetch = lazyHandlers('linkedImages', async () =>
-    (await import('../federation/images/node-pulls.js')).pullHandlers(images),
-  );
   const handlers = {
     ...volumes.handlers,
     ...settings.handlers,
     ...policies?.handlers,
     ...podLogs.handlers,
-    ...prefetch,
+    ...attached.handlers,
   };
   const server = createKubeletServer(
     deps,
@@ -98,11 +97,12 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
       dns,
       ...volumes.services,
       ...(devices ? [devices] : []),
-      fence.service,
+      ...attached.services,
       kubelet,
       podLogs.service,
       registration,
-      addressWatch(settings, onStatusChange),
+      // Other nodes route to this one's pods by its address.
+      subscription('node-address', () => settings.address.onChange(onStatusChange)),
       proxy,
       poolAddresses(deps, settings),
       ...(ingress ? [ingress] : []),
@@ -138,22 +138,6 @@ function networkLeftovers(network: NodeNetwork, runtime: Runtime): Service {
   };
 }
 
-/** Publishes a new address of this machine at once: other nodes route to its pods by it. */
-function addressWatch({ address }: NodeSettings, onChange: () => void): Service {
-  let forgetAddress: () => void = () => undefined;
-  return {
-    name: 'node-address',
-    start: () => {
-      forgetAddress = address.onChange(onChange);
-      return Promise.resolve();
-    },
-    stop: () => {
-      forgetAddress();
-      return Promise.resolve();
-    },
-  };
-}
-
 function poolAddresses(deps: NodeDeps, { nodeName, address }: NodeSettings): Service {
   const events = createEventRecorder(deps, { component: 'skein', host: nodeName });
   return new AddressHolder(
@@ -173,6 +157,5 @@ export async function vacateNode(deps: NodeDeps, { config, nodeName, clusterCidr
   await removePolicies();
   const stateDir = join(config.dataDir, 'network');
   const nodes = new Informer<Node>(deps, NODES);
-  await new NodeNetwork({ ...deps, command: launchedCommand, nodes }, { nodeName, clusterCidr, stateDir }).cleanup();
-  await rm(stateDir, { recursive: true, force: true });
+  await removeNetwork({ ...deps, command: launchedCommand, nodes }, { nodeName, clusterCidr, stateDir });
 }

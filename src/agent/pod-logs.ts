@@ -1,5 +1,4 @@
 /** The logs of this machine's pods as files for collectors, and as what `skein logs -l` asks for. */
-import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
 import type { Pod } from '../api/types/core-v1.js';
@@ -9,11 +8,7 @@ import { PodLogs } from '../node/logs/pod-logs.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import type { AgentConfig } from './config.js';
-import { DEFAULT_DATA_DIR } from './config-values.js';
-
-/** Agents with a data directory of their own (several on one machine, tests) keep their logs apart. */
-export const logDirectoryOf = ({ logDirectory, dataDir }: Pick<AgentConfig, 'logDirectory' | 'dataDir'>): string =>
-  logDirectory ?? (dataDir === DEFAULT_DATA_DIR ? '/var/log' : join(dataDir, 'log'));
+import { logDirectoryOf } from './config-values.js';
 
 export function createPodLogs(
   deps: { readonly clock: Clock; readonly log: Logger; readonly runtime: Runtime },

@@ -1,20 +1,25 @@
 /** Wires what runs pods on this node: the kubelet, its images, node registration and node-pressure eviction. */
+import { join } from 'node:path';
+import { nodeReference, createEventRecorder } from '../client/event-recorder.js';
 import { launchedCommand } from '../host/launcher.js';
 import type { Node, Pod } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
+import { NodeDevices } from '../node/devices/node-devices.js';
+import { parseOffer } from '../node/devices/offers.js';
+import { CDI_DIRECTORIES } from '../node/devices/settings.js';
 import { HttpPeerImages, peerLabel } from '../node/images/peer-images.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../host/machine-facts.js';
+import { nodeOptionsOf } from '../node/kubelet/node-options.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import { createDevices } from './devices.js';
-import { createEviction } from './eviction.js';
-import { createKubelet, type NodeDeps } from './kubelet.js';
+import { createEviction } from '../node/kubelet/eviction/node-eviction.js';
+import { createKubelet, type NodeDeps } from '../node/kubelet/node-kubelet.js';
+import { runsPods } from './config-values.js';
 import type { NodeSettings } from './node-settings.js';
 import { type NodeNetworking } from './node-networking.js';
-import type { NodeVolumes } from './volumes.js';
-import { parseLabel, parseTaint } from './config-node.js';
-import { dnsIp } from './service-addresses.js';
+import type { NodeVolumes } from '../node/volumes/node-volumes.js';
+import { dnsIp } from '../api/service-addresses.js';
 
 export interface PodManagementParts {
   readonly nodes: Informer<Node>;
@@ -75,14 +80,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
         return network?.address6;
       },
       kubeletPort: config.kubeletPort,
-      node: {
-        labels: Object.fromEntries((config.nodeLabels ?? []).map(parseLabel)),
-        taints: (config.nodeTaints ?? []).flatMap((text) => parseTaint(text) ?? []),
-        providerId: config.providerId,
-        get providedAddress() {
-          return config.cloudProvider === 'external' ? address.own : undefined;
-        },
-      },
+      node: nodeOptionsOf(config, address),
       root: config.dataDir,
       tmpfs: process.getuid?.() === 0,
       get clusterDns() {
@@ -100,3 +98,33 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
 }
 
 const words = (list: string) => list.split(/[\s,]+/).filter((word) => word !== '');
+
+interface DeviceParts {
+  readonly bootId: string;
+  readonly pods: () => readonly Pod[];
+  readonly onStatusChange: () => void;
+}
+
+/** Undefined where pods are not real containers: such agents share their machine, and must not take its kubelet's sockets. */
+function createDevices(
+  deps: NodeDeps,
+  { bootId, ...parts }: DeviceParts,
+  { config, nodeName }: NodeSettings,
+): NodeDevices | undefined {
+  if (!runsPods(config)) return undefined;
+  const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
+  const nodeEvent = (reason: string, message: string) =>
+    events.event(nodeReference(nodeName), 'Warning', reason, message);
+  return new NodeDevices(
+    { ...deps, ...parts, nodeEvent },
+    {
+      nodeName,
+      bootId,
+      ledgerFile: join(config.dataDir, 'devices.json'),
+      kubeletDir: config.kubeletDir,
+      offers: config.devices.map(parseOffer).filter((offer) => typeof offer !== 'string'),
+      cdiDirectories: CDI_DIRECTORIES,
+      offersCdi: config.offerCdiDevices,
+    },
+  );
+}

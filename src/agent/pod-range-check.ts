@@ -5,7 +5,7 @@ import { MachineAddress } from '../host/machine-address.js';
 import { loadIdentity } from '../security/ca/identity-store.js';
 import { loadWorkerIdentity } from '../workers/machine/identity.js';
 import type { AgentConfig } from './config.js';
-import { machineRangeWarning } from './pod-range.js';
+import { machineRangeWarning } from '../joining/pod-range.js';
 
 /** What the agent has logged at its start; undefined if all is well. */
 export async function checkPodRange(clock: Clock, config: AgentConfig): Promise<string | undefined> {

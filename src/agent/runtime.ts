@@ -7,7 +7,7 @@ import { shellProgram } from '../node/runtime/fake/shell-program.js';
 import { ProcessRuntime } from '../node/runtime/process/process-runtime.js';
 import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
-import { type NodeDeps } from './kubelet.js';
+import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
 
 const handlersOf = ({ runtimeHandlers }: AgentConfig) =>
   Object.fromEntries(

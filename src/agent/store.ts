@@ -1,4 +1,5 @@
 /** The replica of this peer, with the API's write pipeline as what its sequencer executes. */
+import type { MeshView } from '../cluster/mesh.js';
 import { olderPeersExecutor } from '../cluster/older-peers.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { createWritePipeline, type WritePipeline } from '../control/apiserver/pipeline.js';
@@ -7,17 +8,17 @@ import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Disk } from '../store/disk.js';
 import { FORMATS } from '../store/formats.js';
 import { Replica } from '../store/replication/replica.js';
-import type { ComponentBase } from './base.js';
+import type { ComponentBase } from '../client/component.js';
+import { workerGuards } from '../workers/guards.js';
 import type { AgentConfig } from './config.js';
 import { fencedExecutor } from '../cluster/fencing.js';
 import { tracedExecutor } from '../cluster/write-tracing.js';
 import { warningExecutor } from '../cluster/partition-warnings.js';
 import { createKindPolicies } from '../cluster/kind-policies.js';
 import { majorityExecutor } from '../cluster/majority.js';
-import { majorityState, withoutMajority } from '../cluster/majority-state.js';
+import { majorityState, readOnlyWarning } from '../cluster/majority-state.js';
 import { rotationExecutor } from '../rotation/record.js';
 import { deadNodes } from '../cluster/liveness.js';
-import type { MeshView } from './mesh.js';
 import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';
 import { replicaSettings, type ReplicaConfig } from './replica-settings.js';
 
@@ -43,17 +44,13 @@ export function createStore(
     {
       services: { ...DEFAULT_ADMISSION.services, serviceCidr: identity.serviceCidr },
       tolerations: { notReadySeconds: config.tolerationSeconds, unreachableSeconds: config.tolerationSeconds },
+      workers: workerGuards,
     },
   );
   const executor = olderPeersExecutor(writes.executor, membership, registry);
   const outOfReach = deadNodes(membership);
   const kinds = createKindPolicies(registry);
-  const handicap = () => {
-    const state = majorityState(replica.registry, replica.view?.voters ?? []);
-    return state.held
-      ? undefined
-      : `${withoutMajority(state)}: Leases, StatefulSets and objects with the majority policy are read-only`;
-  };
+  const handicap = () => readOnlyWarning(majorityState(replica.registry, replica.view?.voters ?? []));
   const replica: Replica = new Replica(
     {
       ...base,

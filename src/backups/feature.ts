@@ -1,40 +1,32 @@
 /** Scheduled backups on this peer. Their code is loaded when the cluster first has a schedule. */
-import type { BackupDeps } from '../admin/backup-endpoint.js';
+import type { Feature } from '../feature/feature.js';
+import type { ObjectReader } from '../store/object-store.js';
+import { backupWarningsIn, backupHealth, backupMetrics } from './peer/health.js';
+import { type BackupDeps, backupRoutes } from './peer/store-backup.js';
 import type { PeerBackups, PeerBackupsDeps } from './peer/peer-backups.js';
-import type { Service } from '../base/lifecycle.js';
 import { majorityState } from '../cluster/majority-state.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import type { ObjectReads } from '../control/apiserver/reads/object-reads.js';
 import { backupStarter } from './controllers/starter.js';
-import type { ControllerEnvironment } from '../control/controllers/deps.js';
 import { launchedCommand } from '../host/launcher.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Keyring } from '../security/identity/keyring.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { KeyRotation } from '../rotation/feature.js';
-import { lazyHandlers, type NodeHandlers } from '../client/node-calls/calls.js';
+import { lazyHandlers } from '../client/node-calls/calls.js';
 
 export interface BackupsDeps extends Pick<PeerBackupsDeps, 'client' | 'clock' | 'registry' | 'servers'> {
-  readonly replica: Pick<Replica, 'registry' | 'view' | 'snapshot'>;
+  readonly replica: Pick<Replica, 'registry' | 'view' | 'snapshot'> & ObjectReader;
   readonly reads: Pick<ObjectReads, 'fresh'>;
   readonly keyring: Pick<Keyring, 'identity'>;
   readonly rotation: Pick<KeyRotation, 'refuseWhileRunning'>;
-}
-
-export interface Backups {
-  /** The store as any backup reads it. */
-  readonly store: BackupDeps;
-  /** For a term of the `controllers` role. */
-  readonly controllers: (environment: ControllerEnvironment) => Service;
-  /** For the kubelet's server. */
-  readonly handlers: NodeHandlers;
 }
 
 export function createBackups(
   deps: BackupsDeps,
   { nodeName, clusterId, clusterCidr, serviceCidr }: NodeIdentity,
   dataDir: string,
-): Backups {
+): Feature {
   const { replica, reads, keyring, rotation, clock } = deps;
   const store: BackupDeps = {
     fresh: () => reads.fresh(undefined),
@@ -57,8 +49,11 @@ export function createBackups(
   const load = () =>
     (loaded ??= import('./peer/peer-backups.js').then(({ PeerBackups }) => new PeerBackups(parts, nodeName, dataDir)));
   return {
-    store,
-    controllers: (environment) => backupStarter(environment, load),
-    handlers: lazyHandlers('backups', async () => (await load()).handlers()),
+    routes: backupRoutes(store),
+    whileElected: (term) => backupStarter(term, load),
+    warnings: () => backupWarningsIn(replica, clock.nowMs()),
+    status: () => ({ backups: backupHealth(replica) }),
+    metrics: () => backupMetrics(replica, clock.nowMs()),
+    nodeHandlers: lazyHandlers('backups', async () => (await load()).handlers()),
   };
 }

@@ -49,3 +49,13 @@ export class ServiceGroup implements Service {
     }
   }
 }
+
+/** A service that holds a subscription while it runs. `subscribe` returns what ends it. */
+export function subscription(name: string, subscribe: () => () => void): Service {
+  let unsubscribe: (() => void) | undefined;
+  return {
+    name,
+    start: () => Promise.resolve(void (unsubscribe = subscribe())),
+    stop: () => Promise.resolve(unsubscribe?.()),
+  };
+}

@@ -13,7 +13,7 @@ import { errorText, type Logger } from '../base/log.js';
 import type { Random } from '../base/random.js';
 import { ApiError, isNotFound } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
-import { EVENTS } from '../api/resource.js';
+import { EVENTS, NODES } from '../api/resource.js';
 import type { Event } from '../api/types/core-v1.js';
 import type { Client } from './client.js';
 import { EventGathering } from './event-gathering.js';
@@ -239,3 +239,6 @@ function remember<V>(map: Map<string, V>, key: string, value: V, limit: number):
   map.set(key, value);
   forgetOldest(map, limit);
 }
+
+/** What Events of a node are about, as the kubelet names it. */
+export const nodeReference = (name: string) => ({ apiVersion: 'v1', kind: NODES.kind, metadata: { name, uid: name } });

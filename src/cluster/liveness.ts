@@ -1,4 +1,5 @@
 /** What controllers ask of the mesh: which nodes live, and where the API is served. Both from membership. */
+import { workerIdOf, meshAttributesOf } from '../api/workers/nodes.js';
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
 import { LEASES, NODES } from '../api/resource.js';
@@ -11,8 +12,8 @@ import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { PathSummary } from './network/path-summary.js';
 import { internalIps } from '../api/cloud-nodes.js';
+import { internalIp } from '../node/network/peers.js';
 import { KUBELET_LABEL } from '../api/node-kinds.js';
-import { workerMemberOf } from '../workers/peer/directory.js';
 
 /** What a peer spreads about itself with its heartbeats. */
 export interface PeerAttributes {
@@ -123,8 +124,8 @@ function nodesWithoutRenewal(clock: Clock, reader: Pick<ObjectReader, 'get'>): (
 }
 
 function isBehindNat(node: Node): boolean {
-  const { address, observedHosts = [] } = workerMemberOf(node) ?? {};
-  return observedHosts.some((host) => host !== address);
+  const { observed } = meshAttributesOf(node);
+  return workerIdOf(node) !== undefined && typeof observed === 'string' && observed !== internalIp(node);
 }
 
 /** @param node its Node object, if there is one. */

@@ -15,3 +15,9 @@ export function majorityState(registry: PeerRegistry | undefined, voters: readon
 
 export const withoutMajority = ({ present, registered }: MajorityState): string =>
   `this part of the cluster has ${present} of ${registered} registered peers, which is not a majority`;
+
+/** Returns the warning that writes carry on a side without a majority. */
+export const readOnlyWarning = (state: ReturnType<typeof majorityState>): string | undefined =>
+  state.held
+    ? undefined
+    : `${withoutMajority(state)}: Leases, StatefulSets and objects with the majority policy are read-only`;

@@ -156,3 +156,15 @@ export class PeerAllowlistEnforcer implements Service {
       if (liveness === 'dead' && this.gate.isRevoked(id)) this.mesh.membership.forget(id);
   }
 }
+
+export const removedText = (dataDir: string) =>
+  `this machine was removed from the cluster; to bring it back, empty ${dataDir} and join with a new token`;
+
+/** A machine that knows of its removal from an earlier run starts nothing more: its pods run elsewhere by now. */
+export function unlessRemoved(isRemoved: () => boolean, dataDir: string): Service {
+  return {
+    name: 'not-removed',
+    start: () => (isRemoved() ? Promise.reject(new Error(removedText(dataDir))) : Promise.resolve()),
+    stop: () => Promise.resolve(),
+  };
+}

@@ -1,5 +1,6 @@
 /** Federation on this peer. Its code is loaded when the cluster has a link or a link token, or an administrator asks for one. */
-import type { LinkRoutesDeps } from '../admin/link-routes.js';
+import type { Feature } from '../feature/feature.js';
+import { linkRoutes } from './routes.js';
 import { serviceUnavailable } from '../api/errors.js';
 import { LINK_LABEL, LINK_NAMESPACE, LINK_UPGRADE_PATH } from '../api/links.js';
 import { SECRETS } from '../api/resource.js';
@@ -8,25 +9,14 @@ import type { Service } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
 import { Informer } from '../client/informer.js';
 import type { FederationParts, FederationSettings } from './parts.js';
-import type { NodeDeps } from '../agent/kubelet.js';
-
-export interface Federation {
-  /** To be started after the API server. Until then, and in safe mode, links are unavailable. */
-  readonly service: Service;
-  /** For one term of the `controllers` role. */
-  readonly whileElected: (deps: NodeDeps) => Service;
-  /** `addresses`: where this cluster's API may be reached. */
-  readonly routes: (addresses: FederationSettings['addresses']) => LinkRoutesDeps;
-  warnings(): readonly string[];
-}
+import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
 
 const unavailable = () => serviceUnavailable('this peer is starting, stopping or in safe mode');
 
-export function createFederation(deps: NodeDeps, settings: Omit<FederationSettings, 'addresses'>): Federation {
+export function createFederation(deps: NodeDeps, settings: FederationSettings): Feature {
   const records = new Informer(deps, SECRETS, { namespace: LINK_NAMESPACE, labelSelector: LINK_LABEL });
   const terms = new Set<(parts: FederationParts) => void>();
   const failed = (error: unknown) => deps.log.error('federation could not start', { error: errorText(error) });
-  let addresses: FederationSettings['addresses'] = () => [];
   let isRunning = false;
   let loading: Promise<FederationParts> | undefined;
   let loaded: FederationParts | undefined;
@@ -35,7 +25,7 @@ export function createFederation(deps: NodeDeps, settings: Omit<FederationSettin
   function load(): Promise<FederationParts> {
     if (!isRunning) return Promise.reject(unavailable());
     return (loading ??= import('./parts.js').then(async ({ federationParts }) => {
-      const parts = federationParts(deps, { ...settings, addresses });
+      const parts = federationParts(deps, settings);
       // Its start waits for the store, which may never answer while the agent stops.
       void stopped.promise.then(() => (loaded ? undefined : parts.service.stop()));
       await parts.service.start();
@@ -68,35 +58,35 @@ export function createFederation(deps: NodeDeps, settings: Omit<FederationSettin
   }
 
   return {
-    service: {
-      name: 'federation',
-      start() {
-        isRunning = true;
-        return records.start();
-      },
-      async stop() {
-        isRunning = false;
-        stopped.resolve(undefined);
-        await records.stop();
-        await loaded?.service.stop();
+    // Until it has started, and in safe mode, links are unavailable.
+    services: {
+      beforeNode: {
+        name: 'federation',
+        start() {
+          isRunning = true;
+          return records.start();
+        },
+        async stop() {
+          isRunning = false;
+          stopped.resolve(undefined);
+          await records.stop();
+          await loaded?.service.stop();
+        },
       },
     },
     whileElected,
     warnings: () => loaded?.warnings() ?? [],
-    routes(given) {
-      addresses = given;
-      return {
-        async list() {
-          if (!isRunning || !records.hasSynced) throw unavailable();
-          return (await loading)?.links.list().map((link) => link.summary()) ?? [];
-        },
-        administration: async () => (await load()).links.administration,
-        upgrade(path, socket) {
-          if (path !== LINK_UPGRADE_PATH || !loaded) return false;
-          loaded.links.accept(socket);
-          return true;
-        },
-      };
+    routes: linkRoutes({
+      async list() {
+        if (!isRunning || !records.hasSynced) throw unavailable();
+        return (await loading)?.links.list().map((link) => link.summary()) ?? [];
+      },
+      administration: async () => (await load()).links.administration,
+    }),
+    upgrade(path, socket) {
+      if (path !== LINK_UPGRADE_PATH || !loaded) return false;
+      loaded.links.accept(socket);
+      return true;
     },
   };
 }

@@ -13,14 +13,12 @@ import { servicesPart, type ServicesSettings } from './services/part.js';
 import { podNetworkAddress } from '../node/network/paths/status.js';
 import type { EndpointHosts } from '../node/proxy/host-endpoints.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
-import type { AgentConfig } from '../agent/config.js';
-import type { NodeDeps } from '../agent/kubelet.js';
+import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { dnsNetwork } from '../dns-providers/network.js';
 import { dnsRecords } from './records/controller.js';
 
 export interface FederationSettings
   extends DataAccess, Pick<LinkManagerDeps, 'clusterId' | 'nodeName' | 'tls' | 'addresses'> {
-  readonly config: AgentConfig;
   readonly mesh: PeerMesh;
   readonly hosts: EndpointHosts;
   readonly ownNode: () => Node | undefined;

@@ -1,9 +1,10 @@
 /** The volumes and images of protected namespaces, put together. */
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import type { NodeCalls } from '../client/node-calls/calls.js';
+import type { OwnRegistry } from '../registry/blobs/reader.js';
 import { pullOn } from './images/node-pulls.js';
 import { Prefetcher } from './images/prefetcher.js';
-import { imageServer, type OwnRegistry } from './images/registry-copies.js';
+import { imageServer } from './images/registry-copies.js';
 import type { FederationEnvironment } from './part.js';
 import type { ProtectedData } from './protection/data.js';
 import { copyNodes } from './volumes/node-transport.js';

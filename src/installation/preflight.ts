@@ -11,7 +11,9 @@ import { loadIdentity } from '../security/ca/identity-store.js';
 import { parseToken } from '../security/ca/token.js';
 import { DOCKER_SNAP_PROBLEM, isDockerSnap } from './docker-snap.js';
 
-interface PreflightSettings extends Readonly<Record<'apiPort' | 'p2pPort' | 'kubeletPort' | 'readOnlyPort', number>> {
+export interface PreflightSettings extends Readonly<
+  Record<'apiPort' | 'p2pPort' | 'kubeletPort' | 'readOnlyPort', number>
+> {
   readonly dataDir: string;
   readonly join?: string | undefined;
   readonly runtime: string;

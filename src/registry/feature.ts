@@ -4,26 +4,24 @@ import { join } from 'node:path';
 import { RECORD_LABEL, RECORD_NAMESPACE } from '../api/registry/records.js';
 import { CONFIGMAPS } from '../api/resource.js';
 import type { ConfigMap } from '../api/types/core-v1.js';
-import type { RegistryHandlers } from './server/routes.js';
+import type { Feature } from '../feature/feature.js';
+import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
+import { registryImagesController } from './collector/controller.js';
+import { registryRoutes } from './server/routes.js';
 import { ServiceGroup, type Service } from '../base/lifecycle.js';
 import { Controller } from '../client/controller.js';
 import { Informer } from '../client/informer.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
-import type { NodeDeps } from '../agent/kubelet.js';
-import { lazyHandlers, type NodeHandlers } from '../client/node-calls/calls.js';
+import { lazyHandlers } from '../client/node-calls/calls.js';
 import type { RegistryParts, RegistrySettings } from './parts.js';
 
 const KEY = 'blobs';
 /** The copies of a machine that has died are replaced within this time. */
 const SWEEP_MS = 60_000;
 
-export interface Registry {
-  readonly service: Service;
-  readonly handlers: () => Promise<RegistryHandlers>;
+export interface Registry extends Feature {
   /** For copies from and to linked clusters. */
   readonly own: () => Promise<RegistryParts['own']>;
-  /** For the kubelet's server. */
-  readonly blobHandlers: NodeHandlers;
   readonly images: ClusterImages;
   /** For backups. */
   readonly parts: () => Promise<Pick<RegistryParts, 'store' | 'blobs'>>;
@@ -61,11 +59,12 @@ export function createRegistry(
   };
   const endpoints = new Set([`127.0.0.1:${settings.config.registryPort}`]);
   return {
-    service: new ServiceGroup('registry', [keeper, records, loaded], deps.log),
+    services: { beforeNode: new ServiceGroup('registry', [keeper, records, loaded], deps.log) },
+    controller: (shared) => registryImagesController(shared, settings.config.registryRetentionDays),
     parts: load,
-    handlers: async () => (await load()).handlers,
+    routes: registryRoutes(async () => (await load()).handlers),
     own: async () => (await load()).own,
-    blobHandlers: lazyHandlers('blobs', async () => (await load()).blobHandlers),
+    nodeHandlers: lazyHandlers('blobs', async () => (await load()).blobHandlers),
     images: {
       async locate(image, namespace) {
         const located = await (await load()).locate(image, namespace);

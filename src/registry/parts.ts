@@ -2,22 +2,27 @@
 import { setMaxListeners } from 'node:events';
 import { blobsOf, recordOf } from '../api/registry/records.js';
 import type { ConfigMap } from '../api/types/core-v1.js';
+import type { NodeCalls } from '../client/node-calls/calls.js';
+import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { DistributionApi } from './server/handlers.js';
 import { Uploads } from './server/uploads.js';
-import type { OwnRegistry } from '../federation/images/registry-copies.js';
 import { BlobStore } from './blobs/blob-store.js';
 import { Catalog } from './blobs/catalog.js';
 import { BlobKeeper } from './blobs/keeper.js';
 import { locateImage } from './blobs/locate.js';
 import { LoopbackRegistry } from './blobs/loopback.js';
-import { localReader } from './blobs/reader.js';
+import { localReader, type OwnRegistry } from './blobs/reader.js';
 import { blobHandlers, SharedBlobs } from './blobs/shared-blobs.js';
-import type { NodeDeps } from '../agent/kubelet.js';
-import type { NodeSettings } from '../agent/node-settings.js';
 
-export type RegistrySettings = Pick<NodeSettings, 'config' | 'nodeName' | 'peerServers'> & {
-  readonly sites: Pick<NodeSettings['sites'], 'servers'>;
-};
+export interface RegistrySettings {
+  readonly config: Readonly<Record<'registryPort' | 'registryGigabytes' | 'registryRetentionDays', number>> & {
+    readonly dataDir: string;
+  };
+  readonly nodeName: string;
+  /** The other live peers. */
+  readonly peerServers: () => readonly { readonly name: string }[];
+  readonly calls: NodeCalls;
+}
 
 export type RegistryParts = ReturnType<typeof registryParts>;
 
@@ -27,7 +32,7 @@ export function registryParts(deps: NodeDeps, settings: RegistrySettings, direct
   setMaxListeners(0, stopping.signal);
   const store = new BlobStore(deps.random, directory);
   const others = () => settings.peerServers().map(({ name }) => name);
-  const peers = { self: nodeName, others, calls: settings.sites.servers.calls, signal: stopping.signal };
+  const peers = { self: nodeName, others, calls: settings.calls, signal: stopping.signal };
   const blobs = new SharedBlobs(store, peers, deps.log);
   const catalog = new Catalog(deps.client);
   const uploads = new Uploads({ ...deps, store });

@@ -1,19 +1,19 @@
 /** Key rotation as the rest of a full peer sees it. The code that carries one out is loaded on demand. */
+import { json, adminRoute } from '../control/apiserver/http/admin-routes.js';
+import type { Route, RouteCall } from '../control/apiserver/http/routes.js';
+import type { Feature } from '../feature/feature.js';
 import type { RotationCoordinator } from './coordinator.js';
 import { ApiError } from '../api/errors.js';
-import type { Service } from '../base/lifecycle.js';
 import { OnDemandRotation } from './on-demand.js';
 import { isRunning, readRotation, rotationWarnings } from './record.js';
-import type { ComponentBase } from '../agent/base.js';
+import type { ComponentBase } from '../client/component.js';
 import type { KeyRotationDeps } from './parts.js';
 
-export interface KeyRotation extends Pick<RotationCoordinator, 'status' | 'order'> {
-  readonly service: Service & { readonly early: Service };
+export interface KeyRotation extends Feature {
   /** Why `what` is refused now. Whatever hands out keys during a rotation would give the new ones to holders of old credentials. */
   closedFor(what: string): string | undefined;
   /** The same as an `ApiError`. */
   refuseWhileRunning(what: string): void;
-  warnings(): string[];
 }
 
 export function createKeyRotation(base: ComponentBase, deps: KeyRotationDeps): KeyRotation {
@@ -30,14 +30,22 @@ export function createKeyRotation(base: ComponentBase, deps: KeyRotationDeps): K
       ? `${what} must wait until the key rotation has finished: see \`skein rotate --status\``
       : undefined;
   return {
-    service,
+    services: { beforeMesh: service.early, afterApi: service },
+    routes: rotationRoutes(async () => (await service.parts()).coordinator),
     closedFor,
     refuseWhileRunning(what) {
       const reason = closedFor(what);
       if (reason !== undefined) throw new ApiError(409, 'Conflict', reason);
     },
     warnings: () => rotationWarnings(replica, keyring.ca.hash),
-    status: async () => (await service.parts()).coordinator.status(),
-    order: async (body) => (await service.parts()).coordinator.order(body),
   };
+}
+
+export function rotationRoutes(coordinator: () => Promise<Pick<RotationCoordinator, 'status' | 'order'>>): Route[] {
+  const status = async () => (await coordinator()).status();
+  const order = async ({ body }: RouteCall) => (await coordinator()).order(body);
+  return [
+    adminRoute('GET', 'rotation', 'none', json(status)),
+    adminRoute('POST', 'rotation', { maxBytes: 64 * 1024 }, json(order, 202)),
+  ];
 }

@@ -1,4 +1,5 @@
 /** What a full peer loads for a key rotation: its own steps, the coordinator, and the mesh that follows the keys. */
+import type { Mesh } from '../cluster/mesh.js';
 import { RotationCoordinator } from './coordinator.js';
 import type { Client } from '../client/client.js';
 import type { PeerAllowlist } from '../cluster/peer-allowlist.js';
@@ -11,8 +12,7 @@ import { replaceStoreKey } from '../security/identity/store-key.js';
 import type { ServiceAccounts } from '../security/serviceaccounts/service-accounts.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { SealedDisk } from '../store/sealed-disk.js';
-import type { ComponentBase } from '../agent/base.js';
-import type { Mesh } from '../agent/mesh.js';
+import type { ComponentBase } from '../client/component.js';
 
 export interface KeyRotationDeps extends Pick<PeerKeysDeps, 'dataDir' | 'request'> {
   readonly keyring: Keyring;

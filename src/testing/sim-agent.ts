@@ -5,7 +5,8 @@
  */
 import { fencedClients } from '../agent/api.js';
 import { loadConfig } from '../agent/config.js';
-import { foundingRanges } from '../agent/pod-range.js';
+import type { MeshView } from '../cluster/mesh.js';
+import { foundingRanges } from '../joining/pod-range.js';
 import { createControlPlane, type ControlPlaneSettings } from '../agent/control-plane.js';
 import { createStore, type StoreSettings } from '../agent/store.js';
 import { KindRegistry } from '../api/schema/registry.js';
@@ -18,7 +19,6 @@ import { MetricsApis } from '../control/apiserver/resourcemetrics/metrics-apis.j
 import { ResourceMetrics } from '../control/apiserver/resourcemetrics/resource-metrics.js';
 import { UsageSampler, type KubeletReader } from '../control/apiserver/resourcemetrics/sampler.js';
 import type { StatsSummary } from '../control/apiserver/resourcemetrics/usage.js';
-import type { MeshView } from '../agent/mesh.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import type { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import { DAY_MS } from '../node/volumes/trash/trash.js';

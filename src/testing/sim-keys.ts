@@ -3,7 +3,7 @@
  * `crypto.subtle`, which finishes at no defined simulated time.
  */
 import { RotationCoordinator } from '../rotation/coordinator.js';
-import type { ComponentBase } from '../agent/base.js';
+import type { ComponentBase } from '../client/component.js';
 import type { RotationStage } from '../api/key-rotation.js';
 import type { Clock } from '../base/clock.js';
 import type { Client } from '../client/client.js';

@@ -1,5 +1,5 @@
 /** The node of a simulated peer or worker: the real kubelet, provisioner and trash on a simulated machine. */
-import { createKubelet, type NodeDeps } from '../agent/kubelet.js';
+import { createKubelet, type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
 import type { Clock } from '../base/clock.js';

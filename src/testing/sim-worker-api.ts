@@ -1,9 +1,10 @@
 /** What a simulated peer does for workers: the real join, feed, authorizer and admission, without HTTPS and certificates. */
 import { createTokenStore } from '../admin/tokens.js';
+import { workerScopesOf } from '../workers/guards.js';
 import { FeedHub } from '../workers/peer/feed-hub.js';
 import { workerHandlers } from '../workers/peer/handlers.js';
 import { joinWorker } from '../workers/peer/join.js';
-import type { ComponentBase } from '../agent/base.js';
+import type { ComponentBase } from '../client/component.js';
 import type { FeedInfo } from '../api/workers/protocol.js';
 import type { Service } from '../base/lifecycle.js';
 import { majorityState } from '../cluster/majority-state.js';
@@ -39,7 +40,7 @@ export function createWorkerApi(base: ComponentBase, { id, replica, pipeline, ke
   let hub: Promise<FeedHub> | undefined;
   let isServing = false;
   const startHub = async () => {
-    const started = new FeedHub({ ...base, store: replica, scopes: pipeline.workerScopes, info });
+    const started = new FeedHub({ ...base, store: replica, scopes: workerScopesOf(pipeline), info });
     await started.start();
     return started;
   };

@@ -3,7 +3,7 @@
  * `WorkerSession` do it. Its certificate is only the name of the CA that signed it, and it saves its mirror in memory.
  */
 import { createECDH } from 'node:crypto';
-import type { ComponentBase } from '../agent/base.js';
+import type { ComponentBase } from '../client/component.js';
 import { LEASES, NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { CA_ANNOTATION } from '../api/workers/nodes.js';

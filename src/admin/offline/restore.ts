@@ -16,7 +16,7 @@ import type { ObjectRecord } from '../../store/record.js';
 import { SealedDisk } from '../../store/sealed-disk.js';
 import { NEXT_STORE_KEY_FILE, STORE_KEY_FILE, storeKeyFor } from '../../security/identity/store-key.js';
 import { checkBackup, recordsIn, type BackupSummary } from './backup-saving.js';
-import { writeFoundingFacts } from './founding-file.js';
+import { writeFoundingFacts } from '../../joining/founding-file.js';
 import { lockStore } from '../../store/level/view.js';
 
 /** What belongs to one cluster in a data directory. Pods' volumes, networks and runtimes stay: they belong to the machine. */

@@ -1,4 +1,5 @@
 /** How a worker shows in the API: its Node is its registration, and its certificate names the id that the Node holds. Pure. */
+import { isRecord } from '../../base/is-record.js';
 import { KUBELET_LABEL } from '../node-kinds.js';
 import type { KubeObject } from '../object.js';
 import { isReady } from '../readiness.js';
@@ -79,4 +80,17 @@ export function workerOf({
   const isNode = name.startsWith(NODE_USER_PREFIX) && groups.includes('system:nodes');
   const id = groups.find((group) => group.startsWith(ID_GROUP_PREFIX))?.slice(ID_GROUP_PREFIX.length) ?? '';
   return { name: isNode ? name.slice(NODE_USER_PREFIX.length) : '', id };
+}
+
+const MAX_ANNOTATION_LENGTH = 4_096;
+
+/** Returns the attributes that a worker has written to its Node. */
+export function meshAttributesOf({ metadata }: Node): Readonly<Record<string, unknown>> {
+  const text = metadata.annotations?.[MESH_ANNOTATION] ?? '';
+  try {
+    const value: unknown = text.length <= MAX_ANNOTATION_LENGTH && JSON.parse(text);
+    return isRecord(value) ? value : {};
+  } catch {
+    return {};
+  }
 }

@@ -34,12 +34,13 @@ const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
 
 type Outcome = Pick<Run, 'result' | 'message' | 'backup' | 'warnings'> & { readonly status?: BackupScheduleStatus };
 
+const update = ({ client }: BackupControllerDeps, schedule: BackupSchedule, status: BackupScheduleStatus) =>
+  writeStatus(client, BACKUPSCHEDULES, schedule, status);
+
 export function scheduleController(deps: BackupControllerDeps, informer: Informer<BackupSchedule>): Controller {
-  const { client, clock, actions } = deps;
+  const { clock } = deps;
   /** The URLs of the targets that a run is using. */
   const busy = new Set<string>();
-  const update = (schedule: BackupSchedule, status: BackupScheduleStatus) =>
-    writeStatus(client, BACKUPSCHEDULES, schedule, status);
 
   async function step(schedule: BackupSchedule, signal: AbortSignal): Promise<ReconcileResult | void> {
     const next = planSchedule(schedule, clock.nowMs());
@@ -47,7 +48,7 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
       case 'invalid':
         if (schedule.status?.invalid !== next.message)
           deps.events.event(schedule, 'Warning', 'InvalidSchedule', next.message);
-        return update(schedule, { invalid: next.message, nextTime: undefined });
+        return update(deps, schedule, { invalid: next.message, nextTime: undefined });
       case 'interrupted':
         return finish(schedule, next.kind, next.run, { result: 'Failed', message: 'it was interrupted' });
       case 'start':
@@ -56,7 +57,7 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
         return start(schedule, next.kind, next.request, signal);
       case 'wait': {
         const nextTime = Number.isFinite(next.backupAtMs) ? rfc3339(next.backupAtMs) : undefined;
-        await update(schedule, { invalid: undefined, nextTime });
+        await update(deps, schedule, { invalid: undefined, nextTime });
         return { requeueAfterMs: Math.min(LOOK_MS, next.untilMs - clock.nowMs()) };
       }
     }
@@ -77,9 +78,9 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
     busy.add(url);
     const cancel = clock.timer(RUN_DEADLINE_MS, () => abort.abort(new BackupError('it took longer than a day')));
     try {
-      await update(schedule, { invalid: undefined, [FIELD[kind]]: run });
+      await update(deps, schedule, { invalid: undefined, [FIELD[kind]]: run });
       const work = kind === 'backup' ? backUp : tryRestore;
-      const outcome = await work(schedule, run, AbortSignal.any([stopped, abort.signal])).catch(failed);
+      const outcome = await work(deps, schedule, run, AbortSignal.any([stopped, abort.signal])).catch(failed);
       stopped.throwIfAborted();
       await finish(schedule, kind, run, outcome);
     } finally {
@@ -91,66 +92,13 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
   async function finish(schedule: BackupSchedule, kind: RunKind, run: Run, { status, ...outcome }: Outcome) {
     const isGood = outcome.result === 'Succeeded';
     const failures = isGood ? 0 : (run.failures ?? 0) + 1;
-    await update(schedule, {
+    await update(deps, schedule, {
       ...status,
       [FIELD[kind]]: { ...run, ...outcome, endTime: rfc3339(clock.nowMs()), failures },
     });
     const text = [outcome.backup ?? run.backup, outcome.message].filter(Boolean).join(': ');
     if (outcome.warnings) deps.events.event(schedule, 'Warning', 'BackupWarning', text);
     else deps.events.event(schedule, isGood ? 'Normal' : 'Warning', REASON[kind] + outcome.result, text);
-  }
-
-  async function backUp(schedule: BackupSchedule, run: Run, signal: AbortSignal): Promise<Outcome> {
-    const { metadata, spec } = schedule;
-    const target = await actions.open(spec.target, signal);
-    await ensureRepository(schedule, target);
-    await target.removeStaleLocks();
-    const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name ?? '' };
-    const outcome = await new BackupRun({ ...deps, target, signal }, name)
-      .run(spec.withCA === true)
-      .then((manifest) => outcomeOf(manifest, run), failed);
-    // It is good whatever becomes of the pruning, which may take hours.
-    if (outcome.status) await update(schedule, outcome.status);
-    return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };
-  }
-
-  /** Some releases of restic overwrite a repository's key when `init` gets a wrong answer, so it runs only where none was ever seen. */
-  async function ensureRepository(schedule: BackupSchedule, target: OpenTarget): Promise<void> {
-    const { url } = schedule.spec.target;
-    try {
-      await target.list();
-    } catch (error) {
-      if (!hasBackupCode(error, 'ERR_NO_REPOSITORY')) throw error;
-      if (schedule.status?.repository === url)
-        throw new BackupError(
-          'the repository has disappeared from the target: to start a new one, delete the schedule and create it again',
-        );
-      if (!actions.hasMajority() || !(await deps.majority.confirm()))
-        throw new BackupError('a repository is created only with a majority of the registered peers');
-      await target.create();
-    }
-    await update(schedule, { repository: url });
-  }
-
-  /** Of the newest complete backup; after a partition, the status may name an older one. */
-  async function tryRestore({ metadata, spec }: BackupSchedule, run: Run, signal: AbortSignal): Promise<Outcome> {
-    if (run.backup === undefined) throw new BackupError('there is no complete backup yet');
-    const target = await actions.open(spec.target, signal);
-    const backup = (await target.list()).find(
-      ({ id, complete, cluster, schedule }) =>
-        complete && (id === run.backup || (cluster === actions.clusterId && schedule === metadata.name)),
-    );
-    if (!backup || backup.id < run.backup)
-      throw new BackupError('the backup is missing from the repository, or a part of it is');
-    const { message, problems } = await target.tryRestore(backup);
-    const failure = failureIn(problems);
-    if (failure !== undefined) return { result: 'Failed', backup: backup.id, message: failure };
-    const status = {
-      lastGoodTrialTime: run.startTime,
-      lastGoodBackup: backup.id,
-      lastGoodTime: rfc3339(backup.timeMs),
-    };
-    return { result: 'Succeeded', backup: backup.id, ...withWarnings(message, problems), status };
   }
 
   return objectController(deps, {
@@ -185,3 +133,72 @@ const withWarnings = (message: string, problems: readonly Problem[]) =>
     : { message: `${message}, with warnings: ${firstFew(problems.map(problemText))}`, warnings: problems.length };
 
 const failed = (error: unknown): Outcome => ({ result: 'Failed', message: errorText(error) });
+
+async function backUp(
+  deps: BackupControllerDeps,
+  schedule: BackupSchedule,
+  run: Run,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const { actions } = deps;
+  const { metadata, spec } = schedule;
+  const target = await actions.open(spec.target, signal);
+  await ensureRepository(deps, schedule, target);
+  await target.removeStaleLocks();
+  const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name ?? '' };
+  const outcome = await new BackupRun({ ...deps, target, signal }, name)
+    .run(spec.withCA === true)
+    .then((manifest) => outcomeOf(manifest, run), failed);
+  // It is good whatever becomes of the pruning, which may take hours.
+  if (outcome.status) await update(deps, schedule, outcome.status);
+  return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };
+}
+
+/** Some releases of restic overwrite a repository's key when `init` gets a wrong answer, so it runs only where none was ever seen. */
+async function ensureRepository(
+  deps: BackupControllerDeps,
+  schedule: BackupSchedule,
+  target: OpenTarget,
+): Promise<void> {
+  const { actions } = deps;
+  const { url } = schedule.spec.target;
+  try {
+    await target.list();
+  } catch (error) {
+    if (!hasBackupCode(error, 'ERR_NO_REPOSITORY')) throw error;
+    if (schedule.status?.repository === url)
+      throw new BackupError(
+        'the repository has disappeared from the target: to start a new one, delete the schedule and create it again',
+      );
+    if (!actions.hasMajority() || !(await deps.majority.confirm()))
+      throw new BackupError('a repository is created only with a majority of the registered peers');
+    await target.create();
+  }
+  await update(deps, schedule, { repository: url });
+}
+
+/** Of the newest complete backup; after a partition, the status may name an older one. */
+async function tryRestore(
+  { actions }: BackupControllerDeps,
+  { metadata, spec }: BackupSchedule,
+  run: Run,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  if (run.backup === undefined) throw new BackupError('there is no complete backup yet');
+  const target = await actions.open(spec.target, signal);
+  const backup = (await target.list()).find(
+    ({ id, complete, cluster, schedule }) =>
+      complete && (id === run.backup || (cluster === actions.clusterId && schedule === metadata.name)),
+  );
+  if (!backup || backup.id < run.backup)
+    throw new BackupError('the backup is missing from the repository, or a part of it is');
+  const { message, problems } = await target.tryRestore(backup);
+  const failure = failureIn(problems);
+  if (failure !== undefined) return { result: 'Failed', backup: backup.id, message: failure };
+  const status = {
+    lastGoodTrialTime: run.startTime,
+    lastGoodBackup: backup.id,
+    lastGoodTime: rfc3339(backup.timeMs),
+  };
+  return { result: 'Succeeded', backup: backup.id, ...withWarnings(message, problems), status };
+}

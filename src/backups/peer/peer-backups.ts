@@ -19,7 +19,7 @@ import { sendArchive, withArchive, type ArchiveDestination } from '../node/node-
 import { runInPod } from '../node/pod-command.js';
 import { Repository } from '../node/repository.js';
 import { checkRestic, Restic } from '../node/restic.js';
-import type { BackupDeps } from '../../admin/backup-endpoint.js';
+import type { BackupDeps } from './store-backup.js';
 import type { NodeHandlers } from '../../client/node-calls/calls.js';
 import type { NodeServers } from '../../cluster/network/node-servers.js';
 import { delegate, delegationHandlers, type Delegated } from './delegation.js';

@@ -7,7 +7,7 @@ import { readBackup, writeBackup } from '../../store/backup/backup-file.js';
 import { parseKey } from '../../store/object-store.js';
 import { recordOf } from '../../store/packed-record.js';
 import type { ObjectRecord } from '../../store/record.js';
-import { takeBackup, type BackupDeps } from '../../admin/backup-endpoint.js';
+import { takeBackup, type BackupDeps } from './store-backup.js';
 
 /** None for a tombstone. */
 export function storedIn({ key, value }: ObjectRecord): StoredObject[] {

@@ -11,7 +11,7 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { systemCommand } from '../../host/command.js';
 import { SystemdNotifier } from '../../host/systemd-notifier.js';
-import { takeRole } from '../../agent/role.js';
+import { takeRole } from '../../workers/role.js';
 
 /** What stands for the value in help texts, where the type does not say it. */
 const PLACEHOLDERS: Readonly<Record<string, string>> = {
@@ -125,10 +125,10 @@ async function runUntilStopped(
   const systemd = new SystemdNotifier({ clock: systemClock, command: systemCommand }, context.env['NOTIFY_SOCKET']);
   systemd.progress();
   const runAgent = config.witness
-    ? (await import('../../agent/witness/witness.js')).runWitness
+    ? (await import('../../agent/witness.js')).runWitness
     : isWorker
-      ? (await import('../../agent/worker/worker.js')).runWorker
-      : (await import('../../agent/watchdog.js')).runWatchedAgent;
+      ? (await import('../../agent/worker.js')).runWorker
+      : (await import('../../agent/watched-agent.js')).runWatchedAgent;
   systemd.progress();
   const stop = new AbortController();
   const onSignal = (name: NodeJS.Signals) => {
@@ -168,7 +168,7 @@ async function forgetToken(
   context: CliContext,
 ): Promise<void> {
   try {
-    const { deleteTokenFile } = await import('../../agent/join-token-file.js');
+    const { deleteTokenFile } = await import('../../installation/join-token-file.js');
     await deleteTokenFile({ token, given: flags['join'] ?? context.env['SKEIN_JOIN'], configFile });
   } catch (error) {
     context.stderr.write(`warning: the join token's file may still exist: ${(error as Error).message}\n`);

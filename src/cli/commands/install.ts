@@ -19,7 +19,7 @@ import { readSettings } from '../settings-file.js';
 import { addSettings } from './agent.js';
 import { examine, report } from './check.js';
 import { onEnterpriseLinux } from '../../installation/packages.js';
-import { isWorker } from '../../agent/role.js';
+import { isWorker } from '../../workers/role.js';
 import { checkPodRange } from '../../agent/pod-range-check.js';
 
 interface Flags extends Record<string, unknown> {

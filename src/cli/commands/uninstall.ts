@@ -2,8 +2,8 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { Document } from 'yaml';
+import { logDirectoryOf } from '../../agent/config-values.js';
 import { loadConfig } from '../../agent/config.js';
-import { logDirectoryOf } from '../../agent/pod-logs.js';
 import { systemCommand } from '../../host/command.js';
 import { CONFIG, JOIN_TOKEN } from '../../installation/layout.js';
 import { nodeOf, removeAgent } from '../../installation/uninstall.js';
@@ -107,7 +107,7 @@ function placeOf({ dataDir, dockerHost }: RemovalFlags, { env }: CliContext) {
 async function leave(node: string, dataDir: string, context: CliContext): Promise<void> {
   const say = progress(context);
   try {
-    if (await (await import('../../agent/worker/leave.js')).leaveAsWorker(context.clock, dataDir)) return;
+    if (await (await import('../../workers/machine/leave.js')).leaveAsWorker(context.clock, dataDir)) return;
     const own = await connect({ dataDir }, context);
     const status = await own.client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
     if ((status.registered ?? []).length < 2) return;

@@ -19,11 +19,12 @@ import {
   type AdmissionOptions,
 } from '../../security/admission/default-plugins.js';
 import type { ServiceAllocation } from '../../security/admission/service-allocation.js';
+import type { WorkerGuards } from '../../security/admission/worker-guards.js';
 import { Authenticator } from '../../security/authn/authenticator.js';
 import { Oidc } from '../../security/authn/oidc/oidc.js';
 import { Sessions } from '../../security/authn/sessions.js';
 import { NO_OPINION, type Authorizer } from '../../security/authz/authorizer.js';
-import { createClusterAuthorization, type ClusterAuthorization } from '../../security/authz/cluster-authorizer.js';
+import { createClusterAuthorization, type WorkerAuthorization } from '../../security/authz/cluster-authorizer.js';
 import { FrontProxy } from '../../security/ca/front-proxy.js';
 import { createServiceAccounts, type ServiceAccounts } from '../../security/serviceaccounts/service-accounts.js';
 import { ResourceObserver, type ObservedResource } from '../../store/resource-observer.js';
@@ -54,6 +55,7 @@ export interface WritePipeline {
   readonly followed: readonly ObservedResource[];
   /** Who decides what the expressions of admission policies ask; nothing is allowed before. */
   useAuthorizer(authorizer: Authorizer): void;
+  readonly workers: WorkerGuards;
 }
 
 export function createWritePipeline(
@@ -71,6 +73,7 @@ export function createWritePipeline(
       for (const allocation of allocations) allocation.observe(undefined);
     },
     rehearsal: rehearsal.chain,
+    workers: options.workers,
     followed: allocations.map(servicesFor),
     useAuthorizer: (given) => {
       authorizer = given;
@@ -117,7 +120,7 @@ export interface ApiPipeline {
   readonly oidc: Oidc;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
-  readonly workerScopes: ClusterAuthorization['workerScopes'];
+  readonly workerAuthorizer: WorkerAuthorization;
   readonly aggregation: Aggregation;
   /** By whom aggregated servers know this one. */
   readonly frontProxy: FrontProxy;
@@ -153,7 +156,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     isRevoked,
     (name) => lookups.get('', 'nodes', '', name) as Node | undefined,
   );
-  const { authorizer, followed, workerScopes } = createClusterAuthorization(store);
+  const { authorizer, followed, workers } = createClusterAuthorization(store, writes.workers.authorizer);
   writes.useAuthorizer(authorizer);
   const webhooks = createWebhooks({
     clock,
@@ -197,7 +200,7 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     oidc,
     authenticator,
     authorizer,
-    workerScopes,
+    workerAuthorizer: workers,
     aggregation,
     frontProxy,
     server: {

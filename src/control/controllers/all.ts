@@ -30,7 +30,8 @@ import { endpointsMirroringController } from './endpointslice/mirroring.js';
 import { ephemeralVolumeController } from './ephemeralvolume/controller.js';
 import { eventTtlController, type EventTtlOptions } from './eventttl/controller.js';
 import { extensionAuthenticationController, type FrontProxyAuthority } from './extensionauthentication/controller.js';
-import { acmeController, type AcmeOptions } from './gateway/acme/controller.js';
+import { acmeController } from './gateway/acme/controller.js';
+import type { AcmeOptions } from './gateway/acme/orders.js';
 import { gatewayDefinitionsController } from './gateway/definitions/controller.js';
 import { gatewayStatusController, type GatewayOptions } from './gateway/gateway-status.js';
 import { ingressStatusController } from './gateway/ingress-status.js';
@@ -71,7 +72,6 @@ import { cloudNodesController } from './cloudnodes/controller.js';
 import { bootstrapTokensController } from './kubeletnodes/bootstrap-tokens.js';
 import { kubeletNodesController, type KubeletNodesOptions } from './kubeletnodes/controller.js';
 import { policyWarningsController } from './kubeletnodes/policy-warnings.js';
-import { registryImagesController } from '../../registry/collector/controller.js';
 
 export interface ControllersOptions
   extends
@@ -103,7 +103,8 @@ export interface ControllersOptions
   /** The cluster's own ranges; without them no ServiceCIDR or IPAddress is kept. */
   readonly networks?: ServiceCidrOptions;
   readonly loadBalancer?: LoadBalancerOptions;
-  readonly registryRetentionDays?: number | undefined;
+  /** The controllers of optional features. */
+  readonly more?: (deps: SharedDeps) => readonly Service[];
   /** What upstream kubelets are told; without it none can join. */
   readonly kubeletNodes?: KubeletNodesOptions;
   /** Where metrics come from; without it nothing is scaled. */
@@ -177,7 +178,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     nodeLifecycleController(deps, liveness, options.nodeLifecycle),
     taintEvictionController(deps, liveness, options.taintEviction),
     cloudNodesController(deps),
-    registryImagesController(deps, options.registryRetentionDays ?? 0),
+    ...(options.more?.(deps) ?? []),
     bootstrapTokensController(deps),
     policyWarningsController(deps),
     ...(options.kubeletNodes ? [kubeletNodesController(deps, options.kubeletNodes)] : []),

@@ -11,11 +11,12 @@ import { parseClusterImage } from '../../api/registry/names.js';
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
+import type { OwnRegistry } from '../../registry/blobs/reader.js';
 import type { Links } from '../links/link.js';
 import { VolumeRecords } from '../volumes/records.js';
 import { isStandbyNode } from '../volumes/standby-plan.js';
 import type { ImagePull, PullOn } from './node-pulls.js';
-import { copyImage, type OwnRegistry } from './registry-copies.js';
+import { copyImage } from './registry-copies.js';
 
 export interface PrefetcherDeps {
   readonly clock: Clock;

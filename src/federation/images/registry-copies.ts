@@ -3,7 +3,6 @@
  * that is protected over it. The standby's registry checks them as it checks any push: digests, sizes and the namespace's limit.
  */
 import { createHash } from 'node:crypto';
-import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { isRecord } from '../../base/is-record.js';
@@ -12,9 +11,9 @@ import { errorText } from '../../base/log.js';
 import { ApiError, badRequest } from '../../api/errors.js';
 import { PROTECTIONS, type Protection } from '../../api/federation/protection.js';
 import { RegistryError } from '../../api/registry/errors.js';
-import { MAX_MANIFEST_BYTES, parseManifest, type Descriptor } from '../../api/registry/manifest.js';
+import { MAX_MANIFEST_BYTES, parseManifest } from '../../api/registry/manifest.js';
 import { isDigest, isTag, parseRepository, type Repository } from '../../api/registry/names.js';
-import type { RegistryReader } from '../../registry/blobs/reader.js';
+import type { RegistryReader, OwnRegistry } from '../../registry/blobs/reader.js';
 import type { Caller, Link } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 import { unlessAbsent } from '../volumes/records.js';
@@ -23,17 +22,6 @@ const MANIFEST = 'images.v1.manifest';
 const BLOB = 'images.v1.blob';
 /** An index of indexes of manifests. */
 const MAX_DEPTH = 2;
-
-/** This cluster's registry. */
-export interface OwnRegistry extends RegistryReader {
-  addBlob(namespace: string, blob: Descriptor, content: Readable): Promise<void>;
-  addManifest(push: {
-    repository: Repository;
-    reference: string;
-    bytes: Buffer;
-    contentType: string;
-  }): Promise<unknown>;
-}
 
 function explained(error: unknown): never {
   throw error instanceof RegistryError ? new ApiError(404, 'NotFound', error.message) : error;

@@ -16,7 +16,7 @@ import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { createEventRecorder } from '../../client/event-recorder.js';
-import { Informer } from '../../client/informer.js';
+import { Informer, type Lister } from '../../client/informer.js';
 import { install } from '../definitions.js';
 import { CALL_TIMEOUT_MS } from '../lease/lease-calls.js';
 import { PermitIssuer } from '../lease/permit-issuer.js';
@@ -52,30 +52,26 @@ function firstState({ metadata, spec }: Protection, links: Links, nowMs: number)
 }
 
 export function protectionController(environment: FederationEnvironment, data: ProtectedData): Service {
-  const { client, clock, links, log } = environment;
+  const { client, links, log } = environment;
   const protections = new Informer<Protection>(environment, PROTECTIONS);
   const states = new Informer<Lease>(environment, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: STATE_OF });
   const protectors = new Map<string, Protector>();
   const issuer = new PermitIssuer(environment, (namespace, isHeld) =>
     protectors.get(namespace)?.contacts.permit(isHeld),
   );
-  const events = createEventRecorder(environment, { component: 'protection' });
   const metrics = new ProtectionMetrics(environment.metrics);
+  const onPhase = phaseReporter(environment, metrics);
   const controller = new Controller(environment, {
     name: 'protection',
     waitFor: [protections, states],
     reconcile,
     workers: 4,
   });
-  const installer = new Controller(environment, {
-    name: 'protection-definition',
-    waitFor: [],
-    reconcile: () => install(client, [PROTECTION_DEFINITION]),
-  });
+  const installer = definitionInstaller(environment);
   const acceptor = new Controller(environment, {
     name: 'protection-offers',
     waitFor: [protections],
-    reconcile: acceptOffers,
+    reconcile: (name, signal) => acceptOffers(environment, protections, name, signal),
     workers: 4,
   });
 
@@ -90,22 +86,6 @@ export function protectionController(environment: FederationEnvironment, data: P
     for (const { name } of links.list()) acceptor.queue.add(name);
     protections.list().forEach(queue);
   };
-
-  async function acceptOffers(name: string, signal: AbortSignal): Promise<ReconcileResult> {
-    const link = links.get(name);
-    const isOpen = (namespace: string) => !protections.get('', namespace);
-    if (link?.kind !== 'cluster' || link.accepted.length === 0) return {};
-    try {
-      const asks = link.isConnected() && link.accepted.some(isOpen);
-      const offers = asks
-        ? parseOffers(await link.request(OFFERS_METHOD, {}, { timeoutMs: CALL_TIMEOUT_MS, signal }))
-        : [];
-      for (const offer of offers) if (isOpen(offer.namespace)) await accept(client, link, offer);
-    } catch (error) {
-      log.debug('cannot accept the protections of a link', { link: name, error: errorText(error) });
-    }
-    return { requeueAfterMs: REPORT_MS };
-  }
 
   async function reconcile(namespace: string): Promise<ReconcileResult | void> {
     const cached = protections.get('', namespace);
@@ -123,65 +103,13 @@ export function protectionController(environment: FederationEnvironment, data: P
     metrics.hide(namespace);
     const lease = await findLease(client, stateLeaseName(namespace));
     const protection = await find<Protection>(client, PROTECTIONS, namespace);
-    if (lease && stateIn(lease).uid !== protection?.metadata.uid) return cleanUp(namespace, lease);
+    if (lease && stateIn(lease).uid !== protection?.metadata.uid) return cleanUp(environment, data, namespace, lease);
     if (!protection) return;
-    if (!lease) return begin(protection);
+    if (!lease) return begin(environment, protection);
     const protector = new Protector({ environment, data, issuer, onPhase }, protection, lease);
     protectors.set(namespace, protector);
     protector.start();
     metrics.show(protection);
-  }
-
-  function onPhase(protection: Protection, { phase, epoch }: State, reason: string): void {
-    const namespace = protection.metadata.name ?? '';
-    const isUnplanned = ['FailedOver', 'Forced', 'Superseded'].includes(reason);
-    log[isUnplanned ? 'warn' : 'info']('a protected namespace changed its phase', { namespace, phase, epoch, reason });
-    events.event(protection, isUnplanned ? 'Warning' : 'Normal', reason, `${phase} in epoch ${epoch}`);
-    metrics.changed(namespace, reason);
-  }
-
-  async function begin(protection: Protection): Promise<void> {
-    const { name = '', finalizers = [], deletionTimestamp, resourceVersion } = protection.metadata;
-    const others = finalizers.filter((one) => one !== PROTECTION_FINALIZER);
-    const wanted = deletionTimestamp ? others : [...others, PROTECTION_FINALIZER];
-    if (wanted.length !== finalizers.length) {
-      await client.patch(PROTECTIONS, '', name, 'merge', { metadata: { resourceVersion, finalizers: wanted } });
-      return;
-    }
-    if (deletionTimestamp) return;
-    const state = firstState(protection, links, clock.nowMs());
-    if (typeof state !== 'string') {
-      await writeState(client, name, state);
-      return;
-    }
-    const condition = { type: STANDBY_READY, status: 'False', reason: 'Invalid', message: state } as const;
-    const conditions = withCondition<ProtectionCondition>(protection.status?.conditions, condition, clock.nowMs());
-    await client.updateStatus(PROTECTIONS, { ...protection, status: { conditions } });
-  }
-
-  /** The state goes last, so that an interrupted cleanup is resumed. */
-  async function cleanUp(namespace: string, lease: Lease): Promise<ReconcileResult | void> {
-    const state = stateIn(lease);
-    const { id, peerId, witnessId, phase, epoch, ended } = state;
-    await confirmMajority(client);
-    if (witnessId !== undefined && roleOf(phase) === 'Home')
-      await recordEnding(client, { namespace, id, peerId, witnessId, epoch, isAgreed: ended === true });
-    // The other cluster is the home, so what is left here must not start when the fence is lifted.
-    if (phase === 'Demoting' && state.fenced) {
-      const saved = state.complete ? await new Exporter(client, namespace).load(state) : undefined;
-      if (saved && (await sweep(client, namespace, saved.objects)) !== undefined) return { requeueAfterMs: 1_000 };
-    }
-    // Nobody grants permits any more, and the rest may take longer than they last.
-    if (state.fenced) await writeState(client, namespace, { ...state, fenced: undefined }, lease);
-    if ((await data.release(namespace)) !== undefined) return { requeueAfterMs: 1_000 };
-    // In these phases the stored objects may be the only ones.
-    if (phase === 'Active' || phase === 'Dormant')
-      await deleteBundles(client, namespace, (name) => !name.includes('.kept.'));
-    for (const name of [registerLeaseName(registerKey(id, links.clusterId, peerId)), stateLeaseName(namespace)]) {
-      await client.delete(LEASES, FENCING_NAMESPACE, name).catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-      });
-    }
   }
 
   let unsubscribe: () => void = () => undefined;
@@ -210,4 +138,94 @@ export function protectionController(environment: FederationEnvironment, data: P
     endingsController(environment),
   ];
   return new ServiceGroup('protection', services, log);
+}
+
+async function begin({ client, clock, links }: FederationEnvironment, protection: Protection): Promise<void> {
+  const { name = '', finalizers = [], deletionTimestamp, resourceVersion } = protection.metadata;
+  const others = finalizers.filter((one) => one !== PROTECTION_FINALIZER);
+  const wanted = deletionTimestamp ? others : [...others, PROTECTION_FINALIZER];
+  if (wanted.length !== finalizers.length) {
+    await client.patch(PROTECTIONS, '', name, 'merge', { metadata: { resourceVersion, finalizers: wanted } });
+    return;
+  }
+  if (deletionTimestamp) return;
+  const state = firstState(protection, links, clock.nowMs());
+  if (typeof state !== 'string') {
+    await writeState(client, name, state);
+    return;
+  }
+  const condition = { type: STANDBY_READY, status: 'False', reason: 'Invalid', message: state } as const;
+  const conditions = withCondition<ProtectionCondition>(protection.status?.conditions, condition, clock.nowMs());
+  await client.updateStatus(PROTECTIONS, { ...protection, status: { conditions } });
+}
+
+/** The state goes last, so that an interrupted cleanup is resumed. */
+async function cleanUp(
+  { client, links }: FederationEnvironment,
+  data: ProtectedData,
+  namespace: string,
+  lease: Lease,
+): Promise<ReconcileResult | void> {
+  const state = stateIn(lease);
+  const { id, peerId, witnessId, phase, epoch, ended } = state;
+  await confirmMajority(client);
+  if (witnessId !== undefined && roleOf(phase) === 'Home')
+    await recordEnding(client, { namespace, id, peerId, witnessId, epoch, isAgreed: ended === true });
+  // The other cluster is the home, so what is left here must not start when the fence is lifted.
+  if (phase === 'Demoting' && state.fenced) {
+    const saved = state.complete ? await new Exporter(client, namespace).load(state) : undefined;
+    if (saved && (await sweep(client, namespace, saved.objects)) !== undefined) return { requeueAfterMs: 1_000 };
+  }
+  // Nobody grants permits any more, and the rest may take longer than they last.
+  if (state.fenced) await writeState(client, namespace, { ...state, fenced: undefined }, lease);
+  if ((await data.release(namespace)) !== undefined) return { requeueAfterMs: 1_000 };
+  // In these phases the stored objects may be the only ones.
+  if (phase === 'Active' || phase === 'Dormant')
+    await deleteBundles(client, namespace, (name) => !name.includes('.kept.'));
+  for (const name of [registerLeaseName(registerKey(id, links.clusterId, peerId)), stateLeaseName(namespace)]) {
+    await client.delete(LEASES, FENCING_NAMESPACE, name).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
+  }
+}
+
+async function acceptOffers(
+  { client, links, log }: FederationEnvironment,
+  protections: Lister<Protection>,
+  name: string,
+  signal: AbortSignal,
+): Promise<ReconcileResult> {
+  const link = links.get(name);
+  const isOpen = (namespace: string) => !protections.get('', namespace);
+  if (link?.kind !== 'cluster' || link.accepted.length === 0) return {};
+  try {
+    const asks = link.isConnected() && link.accepted.some(isOpen);
+    const offers = asks
+      ? parseOffers(await link.request(OFFERS_METHOD, {}, { timeoutMs: CALL_TIMEOUT_MS, signal }))
+      : [];
+    for (const offer of offers) if (isOpen(offer.namespace)) await accept(client, link, offer);
+  } catch (error) {
+    log.debug('cannot accept the protections of a link', { link: name, error: errorText(error) });
+  }
+  return { requeueAfterMs: REPORT_MS };
+}
+
+const definitionInstaller = (environment: FederationEnvironment) =>
+  new Controller(environment, {
+    name: 'protection-definition',
+    waitFor: [],
+    reconcile: () => install(environment.client, [PROTECTION_DEFINITION]),
+  });
+
+/** Reports each change of a phase in the log, as an Event and in the metrics. */
+function phaseReporter(environment: FederationEnvironment, metrics: ProtectionMetrics) {
+  const { log } = environment;
+  const events = createEventRecorder(environment, { component: 'protection' });
+  return (protection: Protection, { phase, epoch }: State, reason: string): void => {
+    const namespace = protection.metadata.name ?? '';
+    const isUnplanned = ['FailedOver', 'Forced', 'Superseded'].includes(reason);
+    log[isUnplanned ? 'warn' : 'info']('a protected namespace changed its phase', { namespace, phase, epoch, reason });
+    events.event(protection, isUnplanned ? 'Warning' : 'Normal', reason, `${phase} in epoch ${epoch}`);
+    metrics.changed(namespace, reason);
+  };
 }

@@ -100,7 +100,13 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
       epoch: protection.status?.epoch ?? 0,
       created: protection.metadata.creationTimestamp ?? '',
     };
-    const hosts = managedHosts(namespace);
+    const hosts = managedHosts(namespace, providers(), {
+      ingresses: ingresses.list(),
+      gateways: gateways.list(),
+      routes: routes.flatMap((informer) => informer.list()),
+      services: services.list(namespace),
+      nodes: nodes.list(),
+    });
     const zones = new Map<DnsProvider, DnsZone>();
     const next = new Map<string, Attempt>();
     for (const [i, { host, addresses, provider }] of hosts.slice(0, MAX_HOSTS).entries()) {
@@ -141,24 +147,18 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
     return { requeueAfterMs: Math.min(CHECK_MS, ...waits) };
   }
 
-  function managedHosts(namespace: string) {
-    const known = providers();
-    const hosts = hostsOf(namespace, {
-      ingresses: ingresses.list(),
-      gateways: gateways.list(),
-      routes: routes.flatMap((informer) => informer.list()),
-      services: services.list(namespace),
-      nodes: nodes.list(),
-    });
-    return [...hosts.keys()].toSorted().flatMap((host) => {
-      const provider = providerFor(known, 'records', namespace, host);
-      if (!provider) return [];
-      return [
-        { host, provider, addresses: provider.addresses.length > 0 ? provider.addresses : (hosts.get(host) ?? []) },
-      ];
-    });
-  }
-
   const informers = [protections, ingresses, services, nodes, gateways, ...routes];
   return { service: new ServiceGroup('dns-records', [...informers, controller], log), wakeAll };
+}
+
+/** Returns the hosts of a namespace that a provider keeps records for, sorted. */
+function managedHosts(namespace: string, known: readonly DnsProvider[], objects: Parameters<typeof hostsOf>[1]) {
+  const hosts = hostsOf(namespace, objects);
+  return [...hosts.keys()].toSorted().flatMap((host) => {
+    const provider = providerFor(known, 'records', namespace, host);
+    if (!provider) return [];
+    return [
+      { host, provider, addresses: provider.addresses.length > 0 ? provider.addresses : (hosts.get(host) ?? []) },
+    ];
+  });
 }

@@ -3,7 +3,7 @@
  * objects. One level-triggered loop: whatever changed, it compares the kernel with what must be and mends the difference,
  * also on an interval in case others changed it.
  */
-import { mkdir } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from '../../host/command.js';
@@ -370,4 +370,10 @@ export class NodeNetwork implements Service, PathView {
     this.identity = identity;
     return identity;
   }
+}
+
+/** For a machine that leaves its cluster: removes the pod network and its saved state. */
+export async function removeNetwork(...[deps, options]: ConstructorParameters<typeof NodeNetwork>): Promise<void> {
+  await new NodeNetwork(deps, options).cleanup();
+  await rm(options.stateDir, { recursive: true, force: true });
 }

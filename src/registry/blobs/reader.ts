@@ -56,3 +56,14 @@ export function localReader(
     },
   };
 }
+
+/** This cluster's registry. */
+export interface OwnRegistry extends RegistryReader {
+  addBlob(namespace: string, blob: Descriptor, content: Readable): Promise<void>;
+  addManifest(push: {
+    repository: Repository;
+    reference: string;
+    bytes: Buffer;
+    contentType: string;
+  }): Promise<unknown>;
+}

@@ -2,6 +2,7 @@
 import { IMAGES } from '../../api/registry/names.js';
 import { parseRegistryPath, REGISTRY_ROOT } from '../../api/registry/paths.js';
 import type { Target } from '../../control/apiserver/http/access.js';
+import { WHO_AM_I } from '../../control/apiserver/http/admin-routes.js';
 import type { Route, RouteCall } from '../../control/apiserver/http/routes.js';
 
 /** Followed by a namespace. */
@@ -19,14 +20,14 @@ const target = (verb: Target['verb'], namespace: string): Target => ({
   path: { ...IMAGES, namespace, name: '', subresource: '', rest: '' },
 });
 
-/** `signedIn` is a request that every user may make: clients try `/v2/` to check their credentials, and other paths get an error only. */
-export function registryRoutes(handlers: () => Promise<RegistryHandlers>, signedIn: Target): Route[] {
+/** Clients try `/v2/` to check their credentials, so every user may; other paths without a repository only get an error. */
+export function registryRoutes(handlers: () => Promise<RegistryHandlers>): Route[] {
   const route = (methods: string[], verb: Target['verb'], body: Route['body']): Route => ({
     methods,
     path: `${REGISTRY_ROOT}*`,
     access: ({ pathname }) => {
       const { repository, endpoint } = parseRegistryPath(pathname) ?? {};
-      if (!repository) return signedIn;
+      if (!repository) return WHO_AM_I;
       const needed = endpoint === 'uploads' ? 'create' : endpoint === 'tags' ? 'list' : verb;
       return target(needed, repository.namespace);
     },

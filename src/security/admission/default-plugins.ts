@@ -33,16 +33,18 @@ import {
 import { taintNodesByCondition } from './taint-nodes.js';
 import { cloudNodes } from './cloud-nodes.js';
 import { upstreamKubelets } from './upstream-kubelets.js';
-import { workerRestriction } from '../../workers/access/worker-restriction.js';
+import { NO_WORKERS, type WorkerGuards } from './worker-guards.js';
 
 export interface AdmissionOptions {
   readonly services: ServiceAllocationOptions;
   readonly tolerations: DefaultTolerationOptions;
+  readonly workers: WorkerGuards;
 }
 
 export const DEFAULT_ADMISSION: AdmissionOptions = Object.freeze({
   services: DEFAULT_SERVICE_ALLOCATION,
   tolerations: Object.freeze({ notReadySeconds: 5, unreachableSeconds: 5 }),
+  workers: NO_WORKERS,
 });
 
 export interface DefaultAdmission {
@@ -63,8 +65,12 @@ export function createDefaultAdmission(
     limitRanger,
     serviceAccountAdmission(deps),
     serviceAccountWarnings,
-    nodeRestriction,
-    workerRestriction,
+    {
+      ...nodeRestriction,
+      admit: (attributes, lookups) =>
+        options.workers.takesOver(attributes) ? undefined : nodeRestriction.admit?.(attributes, lookups),
+    },
+    options.workers.admission,
     taintNodesByCondition,
     cloudNodes,
     upstreamKubelets,

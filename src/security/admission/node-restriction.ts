@@ -12,7 +12,6 @@ import type { ResourceSlice } from '../../api/types/resource-v1.js';
 import { nodeNameOf } from '../authz/node/node-identity.js';
 import { podReferences } from '../authz/node/references.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin, Requester } from './admission.js';
-import { isLeftToWorkerRestriction } from '../../workers/access/worker-restriction.js';
 
 const MIRROR = 'kubernetes.io/config.mirror';
 const LEASE_NAMESPACE = 'kube-node-lease';
@@ -201,7 +200,7 @@ export const nodeRestriction: AdmissionPlugin = {
   handles: ({ user, resource }) => RESOURCES.has(resource) && nodeNameOf(user) !== undefined,
   admit(attributes, lookups) {
     const node = nodeOf(attributes.user, (why) => forbidden(attributes, attributes.name, why));
-    if (node !== undefined && !isLeftToWorkerRestriction(attributes)) check(attributes, node, lookups);
+    if (node !== undefined) check(attributes, node, lookups);
   },
 };
 

@@ -2,6 +2,7 @@
  * Who may do what in a cluster: administrators, then workers and other nodes, then roles. Each peer decides by itself from its own replica.
  * Another authorizer (a webhook's answers, say) is one more entry of the chain.
  */
+import { workerOf } from '../../api/workers/nodes.js';
 import {
   authorizerChain,
   groupAuthorizer,
@@ -15,27 +16,37 @@ import { NodeAuthorizer } from './node/node-authorizer.js';
 import { NodePods } from './node/node-pods.js';
 import { GrantIndex } from './rbac/grant-index.js';
 import { RbacAuthorizer } from './rbac/rbac-authorizer.js';
-import { Assignments } from '../../workers/access/assignments.js';
-import type { ScopeSources } from '../../workers/access/scope.js';
-import { WorkerAuthorizer } from '../../workers/access/worker-authorizer.js';
+
+/** Is asked before the authorizers of nodes and roles, and must allow or deny every request of a worker. */
+export interface WorkerAuthorization extends Authorizer {
+  readonly followed: readonly FollowedObjects[];
+}
+
+export type CreateWorkerAuthorizer = (lookup: ObjectLookup, pods: NodePods) => WorkerAuthorization;
+
+export const WORKERS_REFUSED = 'this server does not serve workers';
+
+export const refuseWorkers: CreateWorkerAuthorizer = () => ({
+  followed: [],
+  authorize: ({ user }) => (workerOf(user) ? { decision: 'deny', reason: WORKERS_REFUSED } : NO_OPINION),
+});
 
 export interface ClusterAuthorization {
   readonly authorizer: Authorizer;
   /** What decisions depend on, to be followed before the first one. */
   readonly followed: readonly FollowedObjects[];
-  /** What says which objects are a worker's. */
-  readonly workerScopes: ScopeSources;
+  readonly workers: WorkerAuthorization;
 }
 
 /** `more` are asked last. */
 export function createClusterAuthorization(
   lookup: ObjectLookup,
+  forWorkers = refuseWorkers,
   more: readonly Authorizer[] = [],
 ): ClusterAuthorization {
   const grants = new GrantIndex();
   const pods = new NodePods(lookup);
-  const assignments = new Assignments();
-  const workerScopes = { lookup, pods, assignments };
+  const workers = forWorkers(lookup, pods);
   // A load balancer must be able to tell that a peer lives before the first sequencer has written the roles that say so, and
   // while a machine that joins has not got them yet. From then on the roles alone decide.
   const beforePolicy: Authorizer = {
@@ -44,13 +55,13 @@ export function createClusterAuthorization(
   return {
     authorizer: authorizerChain([
       groupAuthorizer([MASTERS_GROUP]),
-      new WorkerAuthorizer(workerScopes),
+      workers,
       new NodeAuthorizer(pods),
       new RbacAuthorizer(grants),
       beforePolicy,
       ...more,
     ]),
-    followed: [...grants.followed, pods.followed, ...assignments.followed],
-    workerScopes,
+    followed: [...grants.followed, pods.followed, ...workers.followed],
+    workers,
   };
 }

@@ -16,9 +16,9 @@ import {
   NO_OPINION,
   type AuthorizationAttributes,
   type AuthorizationDecision,
-  type Authorizer,
 } from '../../security/authz/authorizer.js';
-import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE } from './assignments.js';
+import type { WorkerAuthorization } from '../../security/authz/cluster-authorizer.js';
+import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE, type Assignments } from './assignments.js';
 import { WorkerScope, type ScopeSources } from './scope.js';
 
 const deny = (reason: string): AuthorizationDecision => ({ decision: 'deny', reason });
@@ -42,8 +42,12 @@ function imagesOf({ spec }: Pod): string[] {
   return [...containers.map(({ image }) => image), ...volumes].flatMap((image) => image ?? []);
 }
 
-export class WorkerAuthorizer implements Authorizer {
-  constructor(private readonly sources: ScopeSources) {}
+export class WorkerAuthorizer implements WorkerAuthorization {
+  constructor(readonly sources: ScopeSources & { readonly assignments: Assignments }) {}
+
+  get followed() {
+    return this.sources.assignments.followed;
+  }
 
   authorize(attributes: AuthorizationAttributes): AuthorizationDecision {
     const worker = workerOf(attributes.user);

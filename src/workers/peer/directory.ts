@@ -4,7 +4,7 @@
  */
 import { readyCondition } from '../../api/readiness.js';
 import type { Node } from '../../api/types/core-v1.js';
-import { MESH_ANNOTATION, workerIdOf } from '../../api/workers/nodes.js';
+import { workerIdOf, meshAttributesOf } from '../../api/workers/nodes.js';
 import type { Cancel } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
@@ -18,23 +18,11 @@ export interface WorkerMember extends MeshMember {
   readonly address: string | undefined;
 }
 
-const MAX_ANNOTATION_LENGTH = 4_096;
-
-function saidBy({ metadata }: Node): Readonly<Record<string, unknown>> {
-  const text = metadata.annotations?.[MESH_ANNOTATION] ?? '';
-  try {
-    const value: unknown = text.length <= MAX_ANNOTATION_LENGTH && JSON.parse(text);
-    return isRecord(value) ? value : {};
-  } catch {
-    return {};
-  }
-}
-
 /** Undefined for other nodes. */
 export function workerMemberOf(node: Node): WorkerMember | undefined {
   const id = workerIdOf(node);
   if (id === undefined) return undefined;
-  const { tunnel, observed } = saidBy(node);
+  const { tunnel, observed } = meshAttributesOf(node);
   return {
     id,
     name: node.metadata.name ?? '',

@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createNodeVolumes } from '../../../src/agent/volumes.js';
+import { createNodeVolumes } from '../../../src/node/volumes/node-volumes.js';
 import {
   CSINODES,
   LEASES,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { endPods } from '../../../src/node/runtime/leftover-pods.js';
 import { loadConfig } from '../../../src/agent/config.js';
-import { enrol } from '../../../src/agent/identity.js';
+import { enrol } from '../../../src/joining/enrolment.js';
 import { NAME_TAKEN_FILE, NodeNameClaim } from '../../../src/cluster/node-name-claim.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';

@@ -9,7 +9,7 @@ import {
   MachineAddress,
   type MachineNetwork,
 } from '../../../src/host/machine-address.js';
-import { listenHostOf, machineNames } from '../../../src/agent/machine-names.js';
+import { listenHostOf, machineNames } from '../../../src/joining/machine-names.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { workerScopesOf } from '../../../src/workers/guards.js';
 import { FeedHub } from '../../../src/workers/peer/feed-hub.js';
 import { FENCED } from '../../../src/api/federation/fencing.js';
 import type { KubeObject } from '../../../src/api/object.js';
@@ -28,7 +29,7 @@ describe("a worker's feed", () => {
   beforeEach(async () => {
     cluster = await clusterWithWorkers();
     const info = () => ({ peer: 'peer', servers: [], ca: '', issuer: '', peers: [] });
-    hub = new FeedHub({ ...cluster, scopes: cluster.pipeline.workerScopes, info });
+    hub = new FeedHub({ ...cluster, scopes: workerScopesOf(cluster.pipeline), info });
     await hub.start();
     mirror = new Mirror('w1');
   });

@@ -1,5 +1,7 @@
 /** A real API pipeline on a memory store, with two workers `w1` and `w2` that have joined. */
 import { createTokenStore } from '../../../src/admin/tokens.js';
+import { DEFAULT_ADMISSION } from '../../../src/security/admission/default-plugins.js';
+import { workerGuards } from '../../../src/workers/guards.js';
 import { joinWorker } from '../../../src/workers/peer/join.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { NAMESPACES, NODES, PODS, SERVICEACCOUNTS, type ResourceRef } from '../../../src/api/resource.js';
@@ -21,7 +23,7 @@ export async function clusterWithWorkers() {
   const random = seededRandom(7);
   const clock = new ManualClock();
   const base = { clock, random, log: silentLogger, metrics: noMetrics };
-  const writes = createWritePipeline({ registry, random });
+  const writes = createWritePipeline({ registry, random }, { ...DEFAULT_ADMISSION, workers: workerGuards });
   const store = new MemoryStore({ clock, executor: writes.executor });
   const pipeline = createApiPipeline({ ...base, registry, store, writes, clusterSecret: random.bytes(32) });
   await pipeline.followers.start();

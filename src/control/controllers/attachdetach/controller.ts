@@ -26,7 +26,6 @@ const LOOK_MS = 1_000;
 
 export function attachDetachController(deps: SharedDeps): Controller {
   const { client, clock } = deps;
-  const events = deps.events('attachdetach-controller');
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const pods = deps.informers.of<Pod>(PODS);
@@ -66,7 +65,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
   attachments.addHandler({
     onUpsert: (attachment, previous) => {
       controller.queue.add(attachment.spec.source.persistentVolumeName ?? '');
-      if (attachment.status?.attached && previous && !previous.status?.attached) tellAttached(attachment);
+      if (attachment.status?.attached && previous && !previous.status?.attached) tellAttached(deps, attachment);
     },
     onDelete: ({ spec }) => controller.queue.add(spec.source.persistentVolumeName ?? ''),
   });
@@ -79,11 +78,11 @@ export function attachDetachController(deps: SharedDeps): Controller {
         ({ metadata, spec }) => spec.source.persistentVolumeName === name && isAttachmentName(metadata.name ?? ''),
       );
     if (name === '' || (!isOurs(volume) && present.length === 0)) return forget(name);
-    const users = usersOf(volume);
+    const users = usersOf(deps, volume);
     const nodes = new Set(users.map(({ spec }) => spec?.nodeName ?? ''));
     const isSettled = present.length === nodes.size && present.every(({ spec }) => nodes.has(spec.nodeName));
     if (isSettled) return forget(name);
-    const lease = await leaseOf(name);
+    const lease = await leaseOf(deps, name);
     const holder = lease?.spec?.holderIdentity ?? '';
     const idleMs = unchangedMs(name, [lease?.metadata.resourceVersion, ...[...nodes].toSorted()].join());
     if (
@@ -91,27 +90,22 @@ export function attachDetachController(deps: SharedDeps): Controller {
       volume &&
       holder &&
       !nodes.has(holder) &&
-      isLeaseAbandoned(lease, volume, runningNode(holder), idleMs)
+      isLeaseAbandoned(lease, volume, runningNode(deps, holder), idleMs)
     ) {
       // By way of the Lease: without a majority, or beside a renewal, this is refused.
       await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });
     }
-    const isMounted = (node: string) => isUnmounting(volume, runningNode(node), idleMs);
+    const isMounted = (node: string) => isUnmounting(volume, runningNode(deps, node), idleMs);
     const plan = planAttachments(volume, nodes, present, holder, isMounted);
-    for (const { metadata } of plan.detach) await detach(metadata.name ?? '');
-    for (const node of plan.attach) if (volume) await attach(volume, node);
+    for (const { metadata } of plan.detach) await detach(deps, metadata.name ?? '');
+    for (const node of plan.attach) if (volume) await attach(deps, volume, node);
     const text = JSON.stringify(plan.blocked);
     if (plan.blocked.length > 0 && said.get(name) !== text) {
       said.set(name, text);
-      for (const pod of users) if (plan.blocked.some(({ node }) => node === pod.spec?.nodeName)) tellBlocked(pod, name);
+      for (const pod of users)
+        if (plan.blocked.some(({ node }) => node === pod.spec?.nodeName)) tellBlocked(deps, pod, name);
     }
     return { requeueAfterMs: LOOK_MS };
-  }
-
-  /** A machine that is known to be off is not waited for, like one whose Node was deleted. */
-  function runningNode(name: string): Node | undefined {
-    const node = machines.get('', name);
-    return node && !isPoweredOff(node) ? node : undefined;
   }
 
   function forget(volume: string): void {
@@ -127,58 +121,70 @@ export function attachDetachController(deps: SharedDeps): Controller {
     return 0;
   }
 
-  /** Pods that have the volume, or are about to. */
-  function usersOf(volume: PersistentVolume | undefined): Pod[] {
-    const { namespace = '', name = '', uid } = volume?.spec?.claimRef ?? {};
-    if (!volume || claims.get(namespace, name)?.metadata.uid !== uid) return [];
-    return pods
-      .byIndex(BY_NAMESPACE, namespace)
-      .filter((pod) => pod.spec?.nodeName && !isPodTerminated(pod) && claimNamesOf(pod).includes(name));
-  }
-
-  async function leaseOf(volume: string): Promise<Lease | undefined> {
-    try {
-      return await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume));
-    } catch (error) {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    }
-  }
-
-  async function attach({ metadata, spec }: PersistentVolume, nodeName: string): Promise<void> {
-    const { driver = '', volumeHandle = '' } = spec?.csi ?? {};
-    try {
-      await client.create<VolumeAttachment>(VOLUMEATTACHMENTS, {
-        apiVersion: 'storage.k8s.io/v1',
-        kind: 'VolumeAttachment',
-        metadata: { name: attachmentName(volumeHandle, driver, nodeName) },
-        spec: { attacher: driver, nodeName, source: { persistentVolumeName: metadata.name ?? '' } },
-      });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
-  }
-
-  async function detach(name: string): Promise<void> {
-    try {
-      await client.delete(VOLUMEATTACHMENTS, '', name);
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
-
-  function tellAttached({ spec }: VolumeAttachment): void {
-    const name = spec.source.persistentVolumeName ?? '';
-    for (const pod of usersOf(volumes.get('', name))) {
-      if (pod.spec?.nodeName !== spec.nodeName) continue;
-      const text = `AttachVolume.Attach succeeded for volume "${name}" `;
-      events.event({ ...pod, apiVersion: 'v1', kind: 'Pod' }, 'Normal', 'SuccessfulAttachVolume', text);
-    }
-  }
-
-  function tellBlocked(pod: Pod, name: string): void {
-    const text = `Multi-Attach error for volume "${name}" Volume is already exclusively attached to one node and can't be attached to another`;
-    events.event({ ...pod, apiVersion: 'v1', kind: 'Pod' }, 'Warning', 'FailedAttachVolume', text);
-  }
   return controller;
+}
+
+/** Pods that have the volume, or are about to. */
+function usersOf({ informers }: SharedDeps, volume: PersistentVolume | undefined): Pod[] {
+  const claims = informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+  const pods = informers.of<Pod>(PODS);
+  const { namespace = '', name = '', uid } = volume?.spec?.claimRef ?? {};
+  if (!volume || claims.get(namespace, name)?.metadata.uid !== uid) return [];
+  return pods
+    .byIndex(BY_NAMESPACE, namespace)
+    .filter((pod) => pod.spec?.nodeName && !isPodTerminated(pod) && claimNamesOf(pod).includes(name));
+}
+
+async function leaseOf({ client }: SharedDeps, volume: string): Promise<Lease | undefined> {
+  try {
+    return await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume));
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
+}
+
+async function attach({ client }: SharedDeps, { metadata, spec }: PersistentVolume, nodeName: string): Promise<void> {
+  const { driver = '', volumeHandle = '' } = spec?.csi ?? {};
+  try {
+    await client.create<VolumeAttachment>(VOLUMEATTACHMENTS, {
+      apiVersion: 'storage.k8s.io/v1',
+      kind: 'VolumeAttachment',
+      metadata: { name: attachmentName(volumeHandle, driver, nodeName) },
+      spec: { attacher: driver, nodeName, source: { persistentVolumeName: metadata.name ?? '' } },
+    });
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+  }
+}
+
+async function detach({ client }: SharedDeps, name: string): Promise<void> {
+  try {
+    await client.delete(VOLUMEATTACHMENTS, '', name);
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+function tellAttached(deps: SharedDeps, { spec }: VolumeAttachment): void {
+  const events = deps.events('attachdetach-controller');
+  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const name = spec.source.persistentVolumeName ?? '';
+  for (const pod of usersOf(deps, volumes.get('', name))) {
+    if (pod.spec?.nodeName !== spec.nodeName) continue;
+    const text = `AttachVolume.Attach succeeded for volume "${name}" `;
+    events.event({ ...pod, apiVersion: 'v1', kind: 'Pod' }, 'Normal', 'SuccessfulAttachVolume', text);
+  }
+}
+
+function tellBlocked(deps: SharedDeps, pod: Pod, name: string): void {
+  const events = deps.events('attachdetach-controller');
+  const text = `Multi-Attach error for volume "${name}" Volume is already exclusively attached to one node and can't be attached to another`;
+  events.event({ ...pod, apiVersion: 'v1', kind: 'Pod' }, 'Warning', 'FailedAttachVolume', text);
+}
+
+/** A machine that is known to be off is not waited for, like one whose Node was deleted. */
+function runningNode({ informers }: SharedDeps, name: string): Node | undefined {
+  const node = informers.of<Node>(NODES).get('', name);
+  return node && !isPoweredOff(node) ? node : undefined;
 }

@@ -40,7 +40,6 @@ const KEY = 'addresses';
 const GATHER_MS = 20;
 
 export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOptions): Controller {
-  const { client } = deps;
   const services = deps.informers.of<Service>(SERVICES);
   const nodes = deps.informers.of<Node>(NODES);
   const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
@@ -51,8 +50,6 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
     gateways: deps.informers.of<Gateway>(GATEWAYS),
     gatewayClasses: deps.informers.of<GatewayClass>(GATEWAYCLASSES),
   };
-  const events = deps.events('service-controller');
-  const told = new Map<string, string>();
   const controller = new Controller(deps, {
     name: 'load-balancer',
     waitFor: [services, nodes, slices, maps, ...Object.values(http)],
@@ -62,12 +59,13 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
 
   const ours = new Set<string>();
   const wake = () => controller.queue.addAfter(KEY, GATHER_MS);
+  const { putMap, putStatus, say, forget } = assignmentWriter(deps, wake);
   const hasPools = () => maps.get(POOLS_NAMESPACE, POOLS_NAME) !== undefined;
   const wakeIfAny = () => (ours.size > 0 || (http.gateways.list().length > 0 && hasPools()) ? wake() : undefined);
   const changed = (service: Service, gone: boolean) => {
     const key = keyOf(service);
     const before = ours.has(key);
-    if (gone) told.delete(service.metadata.uid ?? '');
+    if (gone) forget(service);
     if (isOurs(service) && !gone) ours.add(key);
     else ours.delete(key);
     if (before || ours.has(key)) wake();
@@ -128,6 +126,31 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
     for (const service of mine) await putStatus(service, plan.assignments.get(keyOf(service)));
   }
 
+  return controller;
+}
+
+/** Names of the nodes with a ready endpoint of each Service, and of those with one that has IPv6. */
+function readyNodes(slices: readonly EndpointSlice[], wanted: ReadonlySet<string>): Map<string, Set<string>> {
+  const found = new Map<string, Set<string>>();
+  for (const { metadata, endpoints = [], addressType } of slices) {
+    const key = `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME]}`;
+    if (!wanted.has(key)) continue;
+    const ready = endpoints.flatMap(({ nodeName, conditions }) =>
+      nodeName && conditions?.ready !== false ? [nodeName] : [],
+    );
+    for (const name of addressType === 'IPv6' ? [key, `${key} IPv6`] : [key]) {
+      found.set(name, new Set([...(found.get(name) ?? []), ...ready]));
+    }
+  }
+  return found;
+}
+
+/** Writes a plan to the API. `retry` is called when the cache turns out to be behind. */
+function assignmentWriter(deps: SharedDeps, retry: () => void) {
+  const { client } = deps;
+  const events = deps.events('service-controller');
+  const told = new Map<string, string>();
+
   async function putMap(name: string, present: ConfigMap | undefined, data: Record<string, string>): Promise<void> {
     if (isDeepStrictEqual(present?.data ?? {}, data)) return;
     const metadata = { namespace: POOLS_NAMESPACE, name };
@@ -139,7 +162,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
       await client.create<ConfigMap>(CONFIGMAPS, { apiVersion: 'v1', kind: 'ConfigMap', metadata, data });
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
-      wake();
+      retry();
     }
   }
 
@@ -166,21 +189,5 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
     events.event(object, 'Warning', reason, problem);
   }
 
-  return controller;
-}
-
-/** Names of the nodes with a ready endpoint of each Service, and of those with one that has IPv6. */
-function readyNodes(slices: readonly EndpointSlice[], wanted: ReadonlySet<string>): Map<string, Set<string>> {
-  const found = new Map<string, Set<string>>();
-  for (const { metadata, endpoints = [], addressType } of slices) {
-    const key = `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME]}`;
-    if (!wanted.has(key)) continue;
-    const ready = endpoints.flatMap(({ nodeName, conditions }) =>
-      nodeName && conditions?.ready !== false ? [nodeName] : [],
-    );
-    for (const name of addressType === 'IPv6' ? [key, `${key} IPv6`] : [key]) {
-      found.set(name, new Set([...(found.get(name) ?? []), ...ready]));
-    }
-  }
-  return found;
+  return { putMap, putStatus, say, forget: ({ metadata }: Service) => told.delete(metadata.uid ?? '') };
 }

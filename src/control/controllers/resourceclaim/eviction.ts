@@ -41,7 +41,6 @@ export function deviceEvictionController(deps: SharedDeps, users: ClaimUsers): C
   const slices = deps.informers.of<ResourceSlice>(RESOURCESLICES);
   const slicesTainting = indexOf(slices, (slice) => taintedIn(slice).map(({ id }) => id));
   const slicesOfPool = indexOf(slices, ({ spec }) => [`${spec.driver}/${spec.pool.name}`]);
-  const events = deps.events('device-taint-eviction-controller');
   const waitFor = [claims, pods, slices, deps.informers.of<Node>(NODES)];
   const controller = new Controller(deps, { name: 'device-eviction', waitFor, reconcile });
   const wakeHolders = (id: string) => users.claimsOfDevice(id).forEach((claim) => controller.queue.add(keyOf(claim)));
@@ -107,35 +106,39 @@ export function deviceEvictionController(deps: SharedDeps, users: ClaimUsers): C
       : all.filter((pod) => isRunning(pod) && !isReservedFor(claim, pod) && !users.reaches(pod, claim));
     if (lost.length > 0 && (await isCurrent(claim)) && (!rival || (await isCurrent(rival)))) {
       const why = `its ResourceClaim ${name} ${rival ? 'has a device of another claim' : 'is not allocated for its node'}`;
-      for (const pod of lost) await evict(pod, 'DeviceAllocationConflict', `Deleting pod: ${why}`);
+      for (const pod of lost) await evict(deps, pod, 'DeviceAllocationConflict', `Deleting pod: ${why}`);
     }
     const waitMs = all.length > 0 ? taintTimeMs(claim) - clock.nowMs() : Infinity;
     if (waitMs > 0) return waitMs === Infinity ? {} : { requeueAfterMs: Math.min(waitMs, MAX_WAIT_MS) };
     const message = 'Device Taint manager: deleting due to NoExecute taint';
-    for (const pod of all) if (isReservedFor(claim, pod)) await evict(pod, 'DeletionByDeviceTaintManager', message);
+    for (const pod of all)
+      if (isReservedFor(claim, pod)) await evict(deps, pod, 'DeletionByDeviceTaintManager', message);
     return {};
   }
 
-  async function evict(pod: Pod, reason: string, message: string): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = pod.metadata;
-    try {
-      // Its claim is deallocated as soon as it has ended, which the cache may not show yet.
-      const current = await client.get<Pod>(PODS, namespace, name);
-      if (current.metadata.uid !== uid || current.metadata.deletionTimestamp || isDone(current)) return;
-      const condition = {
-        type: 'DisruptionTarget',
-        status: 'True',
-        reason,
-        message,
-        lastTransitionTime: rfc3339(clock.nowMs()),
-      };
-      const patch = { metadata: { uid }, status: { conditions: [condition] } };
-      await client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
-      await client.delete(PODS, namespace, name, { preconditions: { uid } });
-      events.event({ apiVersion: 'v1', kind: 'Pod', ...pod }, 'Warning', reason, message);
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
   return controller;
+}
+
+async function evict(deps: SharedDeps, pod: Pod, reason: string, message: string): Promise<void> {
+  const { client, clock } = deps;
+  const events = deps.events('device-taint-eviction-controller');
+  const { namespace = '', name = '', uid = '' } = pod.metadata;
+  try {
+    // Its claim is deallocated as soon as it has ended, which the cache may not show yet.
+    const current = await client.get<Pod>(PODS, namespace, name);
+    if (current.metadata.uid !== uid || current.metadata.deletionTimestamp || isDone(current)) return;
+    const condition = {
+      type: 'DisruptionTarget',
+      status: 'True',
+      reason,
+      message,
+      lastTransitionTime: rfc3339(clock.nowMs()),
+    };
+    const patch = { metadata: { uid }, status: { conditions: [condition] } };
+    await client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
+    await client.delete(PODS, namespace, name, { preconditions: { uid } });
+    events.event({ apiVersion: 'v1', kind: 'Pod', ...pod }, 'Warning', reason, message);
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
 }

@@ -74,49 +74,12 @@ export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Contro
       if (!entry || !isGenerated) continue;
       // One that was deleted is made again, as long as the pod can still be scheduled with it.
       if (known !== undefined && (claims.get(namespace, known) || pod.spec?.nodeName)) continue;
-      const resourceClaimName = await createClaim(pod, entry);
+      const resourceClaimName = await createClaim(deps, pod, entry);
       if (resourceClaimName !== known) made.push({ name: reference, resourceClaimName });
     }
     if (made.length === 0) return;
     const patch = { metadata: { uid }, status: { resourceClaimStatuses: made } };
     await client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
-  }
-
-  async function createClaim(
-    pod: Pod,
-    { name: reference, resourceClaimTemplateName = '' }: PodResourceClaim,
-  ): Promise<string> {
-    const { namespace = '', name: owner = '', uid = '' } = pod.metadata;
-    const template = templates.get(namespace, resourceClaimTemplateName);
-    if (!template)
-      throw new Error(
-        `PodResourceClaim ${reference}: resource claim template "${resourceClaimTemplateName}" not found`,
-      );
-    const name = claimNameFor(pod, reference);
-    const { labels, annotations } = template.spec?.metadata ?? {};
-    const metadata = {
-      namespace,
-      name,
-      ...(labels ? { labels } : {}),
-      annotations: { ...annotations, [POD_CLAIM_ANNOTATION]: reference },
-      ownerReferences: [
-        { apiVersion: 'v1', kind: 'Pod', name: owner, uid, controller: true, blockOwnerDeletion: true },
-      ],
-    };
-    try {
-      const spec = template.spec?.spec ?? {};
-      await client.create<ResourceClaim>(RESOURCECLAIMS, {
-        apiVersion: 'resource.k8s.io/v1',
-        kind: 'ResourceClaim',
-        metadata,
-        spec,
-      });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-      const foreign = foreignClaimText(pod, await client.get<ResourceClaim>(RESOURCECLAIMS, namespace, name));
-      if (foreign) throw new Error(foreign, { cause: error });
-    }
-    return name;
   }
 
   async function reserveClaims(pod: Pod): Promise<void> {
@@ -135,4 +98,40 @@ export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Contro
     }
   }
   return controller;
+}
+
+async function createClaim(
+  { client, informers }: SharedDeps,
+  pod: Pod,
+  { name: reference, resourceClaimTemplateName = '' }: PodResourceClaim,
+): Promise<string> {
+  const { namespace = '', name: owner = '', uid = '' } = pod.metadata;
+  const template = informers
+    .of<ResourceClaimTemplate>(RESOURCECLAIMTEMPLATES)
+    .get(namespace, resourceClaimTemplateName);
+  if (!template)
+    throw new Error(`PodResourceClaim ${reference}: resource claim template "${resourceClaimTemplateName}" not found`);
+  const name = claimNameFor(pod, reference);
+  const { labels, annotations } = template.spec?.metadata ?? {};
+  const metadata = {
+    namespace,
+    name,
+    ...(labels ? { labels } : {}),
+    annotations: { ...annotations, [POD_CLAIM_ANNOTATION]: reference },
+    ownerReferences: [{ apiVersion: 'v1', kind: 'Pod', name: owner, uid, controller: true, blockOwnerDeletion: true }],
+  };
+  try {
+    const spec = template.spec?.spec ?? {};
+    await client.create<ResourceClaim>(RESOURCECLAIMS, {
+      apiVersion: 'resource.k8s.io/v1',
+      kind: 'ResourceClaim',
+      metadata,
+      spec,
+    });
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+    const foreign = foreignClaimText(pod, await client.get<ResourceClaim>(RESOURCECLAIMS, namespace, name));
+    if (foreign) throw new Error(foreign, { cause: error });
+  }
+  return name;
 }

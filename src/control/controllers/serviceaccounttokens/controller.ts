@@ -79,7 +79,7 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
       await remove(secret);
       return;
     }
-    await fill(secret, account);
+    await fill(deps, options, secret, account);
   }
 
   /** The cache may be behind an account that was just made: asked once more before a Secret is lost. */
@@ -93,7 +93,7 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
       });
     const wanted = annotations?.[UID_ANNOTATION];
     if (account && (wanted === undefined || wanted === '' || wanted === account.metadata.uid)) {
-      await fill(secret, account);
+      await fill(deps, options, secret, account);
       return;
     }
     try {
@@ -101,30 +101,6 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
     } catch (error) {
       if (!isNotFound(error) && !isConflict(error)) throw error;
     }
-  }
-
-  async function fill(secret: Secret & KubeObject, account: ServiceAccount & KubeObject): Promise<void> {
-    const { namespace = '', name = '', annotations = {} } = secret.metadata;
-    const { uid = '' } = account.metadata;
-    const data = secret.data ?? {};
-    const held = Buffer.from(String(data['token'] ?? ''), 'base64').toString();
-    const isOutgoing = options.isOutgoingToken?.(held) === true;
-    const wanted = {
-      'ca.crt': base64(options.caPem),
-      namespace: base64(namespace),
-      token: (!isOutgoing && data['token']) || base64(await options.signSecretToken(account, name)),
-    };
-    const same = Object.entries(wanted).every(([key, value]) => data[key] === value);
-    if (same && annotations[UID_ANNOTATION] === uid) return;
-    const written: Record<string, string> = { ...annotations, [UID_ANNOTATION]: uid };
-    // Clearing the token revokes the one before it too.
-    if (held === '') delete written[PREVIOUS_TOKEN_ANNOTATION];
-    if (isOutgoing) written[PREVIOUS_TOKEN_ANNOTATION] = hash('sha256', held);
-    await client.update<Secret & KubeObject>(SECRETS, {
-      ...secret,
-      metadata: { ...secret.metadata, annotations: written },
-      data: { ...data, ...wanted },
-    });
   }
 
   /** Takes Secrets that are gone out of the account's list. */
@@ -139,4 +115,33 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
   }
 
   return controller;
+}
+
+async function fill(
+  { client }: SharedDeps,
+  options: ServiceAccountTokensOptions,
+  secret: Secret & KubeObject,
+  account: ServiceAccount & KubeObject,
+): Promise<void> {
+  const { namespace = '', name = '', annotations = {} } = secret.metadata;
+  const { uid = '' } = account.metadata;
+  const data = secret.data ?? {};
+  const held = Buffer.from(String(data['token'] ?? ''), 'base64').toString();
+  const isOutgoing = options.isOutgoingToken?.(held) === true;
+  const wanted = {
+    'ca.crt': base64(options.caPem),
+    namespace: base64(namespace),
+    token: (!isOutgoing && data['token']) || base64(await options.signSecretToken(account, name)),
+  };
+  const same = Object.entries(wanted).every(([key, value]) => data[key] === value);
+  if (same && annotations[UID_ANNOTATION] === uid) return;
+  const written: Record<string, string> = { ...annotations, [UID_ANNOTATION]: uid };
+  // Clearing the token revokes the one before it too.
+  if (held === '') delete written[PREVIOUS_TOKEN_ANNOTATION];
+  if (isOutgoing) written[PREVIOUS_TOKEN_ANNOTATION] = hash('sha256', held);
+  await client.update<Secret & KubeObject>(SECRETS, {
+    ...secret,
+    metadata: { ...secret.metadata, annotations: written },
+    data: { ...data, ...wanted },
+  });
 }

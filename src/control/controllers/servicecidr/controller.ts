@@ -81,7 +81,9 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
 
   async function reconcile(name: string): Promise<ReconcileResult | void> {
     if (!servesFeature(client, 'MultiCIDRServiceAllocator')) return { requeueAfterMs: FEATURE_POLL_MS };
-    if (name === ORPHANS) return reportOrphans();
+    if (name === ORPHANS) {
+      return reportOrphans(deps, services.list(), [...ownNetworks(), ...ranges.list().flatMap(networksOf)]);
+    }
     const range = ranges.get('', name);
     try {
       if (range?.metadata.deletionTimestamp) await release(range);
@@ -107,17 +109,9 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
       const metadata = { ...range.metadata, finalizers: [...new Set([...finalizers, FINALIZER])] };
       stored = await client.update<ServiceCIDR>(SERVICECIDRS, { ...range, metadata, spec: { cidrs } });
     }
-    const taken = overlapOf(stored);
+    const taken = overlapOf(stored, ownNetworks(), [options.clusterCidr, ipv6()?.prefix]);
     const message = `It overlaps ${taken}, which belongs to pods or cannot be routed`;
-    await setReady(stored, taken ? { type: 'Ready', status: 'False', reason: 'Overlapping', message } : READY);
-  }
-
-  function overlapOf(range: ServiceCIDR): IpNetwork | undefined {
-    const added = networksOf(range).filter((network) => !ownNetworks().some((own) => isSubnet(network, own)));
-    const pods = [options.clusterCidr, ipv6()?.prefix].flatMap((cidr) => parseNetwork(cidr) ?? []);
-    return [...pods, ...SPECIAL].find((taken) =>
-      added.some((network) => isSubnet(network, taken) || isSubnet(taken, network)),
-    );
+    await setReady(deps, stored, taken ? { type: 'Ready', status: 'False', reason: 'Overlapping', message } : READY);
   }
 
   /** No write after the deletion allocates from it, so a consistent list has every Service that did. */
@@ -133,29 +127,41 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
         (ip) => own.some((one) => inNetwork(ip, one)) && !others.some((one) => inNetwork(ip, one)),
       );
     if (services.list().some(dependsOnIt) || (await client.list<Service>(SERVICES)).items.some(dependsOnIt)) {
-      return setReady(range, TERMINATING);
+      return setReady(deps, range, TERMINATING);
     }
     const metadata = { ...range.metadata, finalizers: finalizers.filter((finalizer) => finalizer !== FINALIZER) };
     await client.update<ServiceCIDR>(SERVICECIDRS, { ...range, metadata });
   }
 
-  async function setReady(range: ServiceCIDR, condition: typeof READY): Promise<void> {
-    const conditions = withCondition(range.status?.conditions, condition, deps.clock.nowMs());
-    if (isDeepStrictEqual(conditions, range.status?.conditions)) return;
-    await client.updateStatus<ServiceCIDR>(SERVICECIDRS, { ...range, status: { conditions } });
-  }
-
-  /** One side of a network partition can delete a range that the other allocates from. Such a Service keeps working. */
-  function reportOrphans(): void {
-    const networks = [...ownNetworks(), ...ranges.list().flatMap(networksOf)];
-    for (const service of services.list()) {
-      const ip = clusterIpsOf(service).find((one) => !networks.some((network) => inNetwork(one, network)));
-      if (ip === undefined) continue;
-      const text = `Cluster IP ${ip} is in no ServiceCIDR; add one that covers it, or recreate the Service`;
-      deps
-        .events('ipallocator-repair-controller')
-        .event({ ...service, apiVersion: 'v1', kind: 'Service' }, 'Warning', 'ClusterIPOutOfRange', text);
-    }
-  }
   return controller;
+}
+
+async function setReady({ client, clock }: SharedDeps, range: ServiceCIDR, condition: typeof READY): Promise<void> {
+  const conditions = withCondition(range.status?.conditions, condition, clock.nowMs());
+  if (isDeepStrictEqual(conditions, range.status?.conditions)) return;
+  await client.updateStatus<ServiceCIDR>(SERVICECIDRS, { ...range, status: { conditions } });
+}
+
+/** One side of a network partition can delete a range that the other allocates from. Such a Service keeps working. */
+function reportOrphans(deps: SharedDeps, services: readonly Service[], networks: readonly IpNetwork[]): void {
+  for (const service of services) {
+    const ip = clusterIpsOf(service).find((one) => !networks.some((network) => inNetwork(one, network)));
+    if (ip === undefined) continue;
+    const text = `Cluster IP ${ip} is in no ServiceCIDR; add one that covers it, or recreate the Service`;
+    deps
+      .events('ipallocator-repair-controller')
+      .event({ ...service, apiVersion: 'v1', kind: 'Service' }, 'Warning', 'ClusterIPOutOfRange', text);
+  }
+}
+
+function overlapOf(
+  range: ServiceCIDR,
+  ownNetworks: readonly IpNetwork[],
+  podCidrs: readonly (string | undefined)[],
+): IpNetwork | undefined {
+  const added = networksOf(range).filter((network) => !ownNetworks.some((own) => isSubnet(network, own)));
+  const pods = podCidrs.flatMap((cidr) => parseNetwork(cidr) ?? []);
+  return [...pods, ...SPECIAL].find((taken) =>
+    added.some((network) => isSubnet(network, taken) || isSubnet(taken, network)),
+  );
 }

@@ -56,7 +56,6 @@ export function snapshotDefinitionsController(deps: SharedDeps): Controller {
 }
 
 export function volumeSnapshotController(deps: SharedDeps): Controller {
-  const { client, clock } = deps;
   const events = deps.events('snapshot-controller');
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
@@ -92,91 +91,10 @@ export function volumeSnapshotController(deps: SharedDeps): Controller {
       if (!deps.majority.held()) events.event(snapshot, 'Warning', WAITING_FOR_MAJORITY, text);
       return { requeueAfterMs: WAIT_MS };
     }
-    await execute(snapshot, step);
+    await execute(deps, snapshot, step);
     if (step.type === 'fail' || step.type === 'in-use') return { requeueAfterMs: WAIT_MS };
   }
 
-  async function deleteContent(content: VolumeSnapshotContent): Promise<void> {
-    const { name = '', uid = '' } = content.metadata;
-    if (!isDeletionRecorded(content)) {
-      const patch = { metadata: { annotations: { [DELETION_RECORDED]: uid } } };
-      await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', name, 'merge', patch));
-    }
-    await unlessGone(client.delete(VOLUMESNAPSHOTCONTENTS, '', name, { preconditions: { uid } }));
-  }
-
-  async function execute(snapshot: VolumeSnapshot, step: SnapshotStep): Promise<void> {
-    const { metadata } = snapshot;
-    const others = (metadata.finalizers ?? []).filter((finalizer) => !isOurFinalizer(finalizer));
-    switch (step.type) {
-      case 'none':
-        return;
-      case 'protect':
-        await client.update(VOLUMESNAPSHOTS, {
-          ...snapshot,
-          metadata: { ...metadata, finalizers: [...others, SNAPSHOT_FINALIZER] },
-        });
-        return;
-      case 'release':
-        await unlessGone(
-          client.update(VOLUMESNAPSHOTS, { ...snapshot, metadata: { ...metadata, finalizers: others } }),
-        );
-        return;
-      case 'in-use':
-        events.event(snapshot, 'Warning', 'SnapshotDeletePending', 'Snapshot is being used to restore a PVC');
-        return;
-      case 'mark-content': {
-        const patch = { metadata: { annotations: { [BEING_DELETED]: 'yes' } } };
-        await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name ?? '', 'merge', patch));
-        return;
-      }
-      case 'delete-content':
-        return deleteContent(step.content);
-      case 'classify':
-        await client.update<VolumeSnapshot>(VOLUMESNAPSHOTS, {
-          ...snapshot,
-          spec: { ...snapshot.spec, volumeSnapshotClassName: step.className },
-        });
-        return;
-      case 'create-content':
-        try {
-          await client.create(VOLUMESNAPSHOTCONTENTS, step.content);
-        } catch (error) {
-          if (!isAlreadyExists(error)) throw error;
-          return;
-        }
-        events.event(
-          snapshot,
-          'Normal',
-          'CreatingSnapshot',
-          `Waiting for a snapshot ${keyOf(snapshot)} to be created by the CSI driver.`,
-        );
-        return;
-      case 'claim-content':
-        await client.update(VOLUMESNAPSHOTCONTENTS, step.content);
-        return;
-      case 'show':
-        await client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: step.status });
-        if (step.status.readyToUse && !snapshot.status?.readyToUse) {
-          events.event(snapshot, 'Normal', 'SnapshotReady', `Snapshot ${keyOf(snapshot)} is ready to use.`);
-        }
-        return;
-      case 'fail': {
-        if (snapshot.status?.error?.message === step.message) return;
-        const error = { message: step.message, time: rfc3339(clock.nowMs()) };
-        await client.updateStatus(VOLUMESNAPSHOTS, {
-          ...snapshot,
-          status: { ...snapshot.status, readyToUse: false, error },
-        });
-        events.event(
-          snapshot,
-          'Warning',
-          'SnapshotContentCreationFailed',
-          `Failed to create snapshot content with error ${step.message}`,
-        );
-      }
-    }
-  }
   return controller;
 }
 
@@ -186,4 +104,86 @@ async function unlessGone(act: Promise<unknown>): Promise<void> {
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }
+}
+
+async function execute(deps: SharedDeps, snapshot: VolumeSnapshot, step: SnapshotStep): Promise<void> {
+  const { client, clock } = deps;
+  const events = deps.events('snapshot-controller');
+  const { metadata } = snapshot;
+  const others = (metadata.finalizers ?? []).filter((finalizer) => !isOurFinalizer(finalizer));
+  switch (step.type) {
+    case 'none':
+      return;
+    case 'protect':
+      await client.update(VOLUMESNAPSHOTS, {
+        ...snapshot,
+        metadata: { ...metadata, finalizers: [...others, SNAPSHOT_FINALIZER] },
+      });
+      return;
+    case 'release':
+      await unlessGone(client.update(VOLUMESNAPSHOTS, { ...snapshot, metadata: { ...metadata, finalizers: others } }));
+      return;
+    case 'in-use':
+      events.event(snapshot, 'Warning', 'SnapshotDeletePending', 'Snapshot is being used to restore a PVC');
+      return;
+    case 'mark-content': {
+      const patch = { metadata: { annotations: { [BEING_DELETED]: 'yes' } } };
+      await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name ?? '', 'merge', patch));
+      return;
+    }
+    case 'delete-content':
+      return deleteContent(deps, step.content);
+    case 'classify':
+      await client.update<VolumeSnapshot>(VOLUMESNAPSHOTS, {
+        ...snapshot,
+        spec: { ...snapshot.spec, volumeSnapshotClassName: step.className },
+      });
+      return;
+    case 'create-content':
+      try {
+        await client.create(VOLUMESNAPSHOTCONTENTS, step.content);
+      } catch (error) {
+        if (!isAlreadyExists(error)) throw error;
+        return;
+      }
+      events.event(
+        snapshot,
+        'Normal',
+        'CreatingSnapshot',
+        `Waiting for a snapshot ${keyOf(snapshot)} to be created by the CSI driver.`,
+      );
+      return;
+    case 'claim-content':
+      await client.update(VOLUMESNAPSHOTCONTENTS, step.content);
+      return;
+    case 'show':
+      await client.updateStatus(VOLUMESNAPSHOTS, { ...snapshot, status: step.status });
+      if (step.status.readyToUse && !snapshot.status?.readyToUse) {
+        events.event(snapshot, 'Normal', 'SnapshotReady', `Snapshot ${keyOf(snapshot)} is ready to use.`);
+      }
+      return;
+    case 'fail': {
+      if (snapshot.status?.error?.message === step.message) return;
+      const error = { message: step.message, time: rfc3339(clock.nowMs()) };
+      await client.updateStatus(VOLUMESNAPSHOTS, {
+        ...snapshot,
+        status: { ...snapshot.status, readyToUse: false, error },
+      });
+      events.event(
+        snapshot,
+        'Warning',
+        'SnapshotContentCreationFailed',
+        `Failed to create snapshot content with error ${step.message}`,
+      );
+    }
+  }
+}
+
+async function deleteContent({ client }: SharedDeps, content: VolumeSnapshotContent): Promise<void> {
+  const { name = '', uid = '' } = content.metadata;
+  if (!isDeletionRecorded(content)) {
+    const patch = { metadata: { annotations: { [DELETION_RECORDED]: uid } } };
+    await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', name, 'merge', patch));
+  }
+  await unlessGone(client.delete(VOLUMESNAPSHOTCONTENTS, '', name, { preconditions: { uid } }));
 }

@@ -82,9 +82,21 @@ const SWEEP_MS = 10 * 60_000;
 const LOOK_MS = 5_000;
 const RESTORE_LOOK_MS = 1_000;
 
+interface Context extends ProvisionerDeps {
+  readonly nodeName: string;
+  /** Records an Event about a claim. */
+  readonly say: (claim: PersistentVolumeClaim, type: EventType, reason: string, message: string) => void;
+}
+
+const isOn = (nodeName: string, volume: PersistentVolume) =>
+  volume.spec?.csi?.driver === SKEIN_DRIVER && nodesOfVolume(volume).includes(nodeName);
+
 export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Controller {
-  const { client, pool, claims, volumes, log } = deps;
+  const { claims, volumes } = deps;
   const events = createEventRecorder(deps, { component: SKEIN_DRIVER, host: nodeName });
+  const say = (claim: PersistentVolumeClaim, type: EventType, reason: string, message: string) =>
+    events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, type, reason, message);
+  const context = { ...deps, nodeName, say };
   const controller = new Controller(deps, {
     name: 'volumes',
     workers: 4,
@@ -93,10 +105,6 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       key.startsWith(VOLUME) ? volumes.subject(key.slice(VOLUME.length)) : claims.subject(key.slice(CLAIM.length)),
     reconcile,
   });
-  const say = (claim: PersistentVolumeClaim, type: EventType, reason: string, message: string) =>
-    events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, type, reason, message);
-  const isHere = (volume: PersistentVolume) =>
-    volume.spec?.csi?.driver === SKEIN_DRIVER && nodesOfVolume(volume).includes(nodeName);
 
   /** By handle: deleted volumes of which this machine may still have something, until that is in the trash. */
   const former = new Map<string, Disposal>();
@@ -110,14 +118,14 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   volumes.addHandler({
     onUpsert: (volume) => {
       const due = volume.metadata.deletionTimestamp !== undefined || volume.status?.phase === 'Released';
-      if (due && isHere(volume)) controller.queue.add(`${VOLUME}${volume.metadata.name}`);
+      if (due && isOn(nodeName, volume)) controller.queue.add(`${VOLUME}${volume.metadata.name}`);
     },
     // Nobody waits for a machine whose copy was made anew elsewhere, nor for this one if a user removes the finalizer.
     onDelete: (volume) => {
       const { csi } = volume.spec ?? {};
       const isGivenUp = volume.status?.phase === 'Released' || isDeletionRecorded(volume);
       if (!isGivenUp || !isReclaimedByDeletion(volume) || csi?.driver !== SKEIN_DRIVER) return;
-      if (annotationOf(volume, COPIES) === undefined && !isHere(volume)) return;
+      if (annotationOf(volume, COPIES) === undefined && !isOn(nodeName, volume)) return;
       former.set(csi.volumeHandle, disposalOf(volume));
       controller.queue.add(`${FORMER}${csi.volumeHandle}`);
     },
@@ -126,181 +134,23 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   controller.queue.add(SWEEP);
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
-    if (key === SWEEP) return sweep();
+    if (key === SWEEP) return sweep(context);
     if (key.startsWith(FORMER)) return forgetFormer(key.slice(FORMER.length));
-    if (key.startsWith(VOLUME)) return reclaim(volumes.get('', key.slice(VOLUME.length)));
+    if (key.startsWith(VOLUME)) return reclaim(context, volumes.get('', key.slice(VOLUME.length)));
     const { namespace, name } = splitKey(key.slice(CLAIM.length));
     const claim = claims.get(namespace, name);
     if (!claim || claim.metadata.deletionTimestamp) return;
-    if (!isFullyBound(claim)) return provision(claim);
+    if (!isFullyBound(claim)) return provision(context, claim);
     const volume = boundVolumeOf(claim, (bound) => volumes.get('', bound));
-    if (volume && isHere(volume) && grows(claim)) return expand(claim, volume);
+    if (volume && isOn(nodeName, volume) && grows(claim)) return expand(context, claim, volume);
   }
 
   async function forgetFormer(handle: string): Promise<void> {
     const disposal = former.get(handle);
-    if (disposal && !isInUse(handle)) await deps.forget(handle, disposal);
+    if (disposal && !isInUse(context, handle)) await deps.forget(handle, disposal);
     former.delete(handle);
   }
 
-  /** Whether a PersistentVolume that stays refers to the data. Administrators write such objects to use data again. */
-  function isInUse(handle: string): boolean {
-    return volumes
-      .list()
-      .some((one) => one.spec?.csi?.volumeHandle === handle && isHere(one) && !one.metadata.deletionTimestamp);
-  }
-
-  async function sweep(): Promise<ReconcileResult> {
-    const made = new Set(claims.list().flatMap((claim) => (isFullyBound(claim) ? [] : [nameFor(claim)])));
-    for (const name of await pool.listEmpty()) {
-      const volume = volumes.get('', name);
-      if (made.has(name) || (volume && isHere(volume)) || (await isHereByNow(name))) continue;
-      await pool.remove(name);
-      log.info('removed an orphaned empty volume', { volume: name });
-    }
-    await pool.trim?.().catch((error: unknown) => {
-      log.warn('failed to trim the volume pool', { error: errorText(error) });
-    });
-    return { requeueAfterMs: SWEEP_MS };
-  }
-
-  /** What is known of claims may be newer than what is known of volumes. */
-  async function isHereByNow(name: string): Promise<boolean> {
-    try {
-      return isHere(await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', name));
-    } catch (error) {
-      if (isNotFound(error)) return false;
-      throw error;
-    }
-  }
-
-  async function provision(claim: PersistentVolumeClaim): Promise<ReconcileResult | void> {
-    if (claim.spec?.volumeName || annotationOf(claim, ANNOTATION.selectedNode) !== nodeName) return;
-    const name = nameFor(claim);
-    if (volumes.get('', name)) return;
-    const storageClass = await classOf(claim);
-    if (storageClass?.provisioner !== SKEIN_DRIVER) return;
-    // Its data is sent here, and gets this name when all of it has arrived.
-    const isRestored = isRestoredClaim(claim) || trashIdOf(claim) !== undefined;
-    if (isRestored && !(await pool.find(name))) return { requeueAfterMs: RESTORE_LOOK_MS };
-    say(claim, 'Normal', 'Provisioning', `External provisioner is provisioning volume for claim "${keyOf(claim)}"`);
-    try {
-      check(claim);
-      await checkTopology(storageClass);
-      const settings = readParameters(storageClass);
-      if (settings.copies > 0) await deps.needCopies();
-      const source = isRestored ? undefined : await findSource(client, claim, volumes);
-      if (source && settings.isDirectory)
-        throw new PoolError('ERR_POOL', 'a plain directory volume cannot have a dataSource');
-      if (source) await deps.fill(name, requestOf(claim).value, source);
-      else await pool.create(name, requestOf(claim).value, settings.isDirectory);
-      await client.create<PersistentVolume>(
-        PERSISTENTVOLUMES,
-        volumeFor(claim, name, storageClass, settings, nodeName),
-      );
-    } catch (error) {
-      if (isAlreadyExists(error)) return;
-      const text = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorText(error)}`;
-      say(claim, 'Warning', 'ProvisioningFailed', text);
-      if (error instanceof PoolError && error.code === 'ERR_POOL_FULL') return reschedule(claim, error);
-      throw error;
-    }
-    say(claim, 'Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${name}`);
-    if (pool.unlimited !== undefined && storageClass.parameters?.[DIRECTORY] !== 'true') {
-      const text = `The size of volume ${name} is not enforced on node ${nodeName}, it is a plain directory: ${pool.unlimited}`;
-      say(claim, 'Warning', 'VolumeSizeNotEnforced', text);
-    }
-  }
-
-  /** The node may come from a pod's `nodeName`, or from an annotation that a user wrote. */
-  async function checkTopology(storageClass: StorageClass): Promise<void> {
-    if (!storageClass.allowedTopologies?.length) return;
-    if (allowsNode(storageClass, (await client.get(NODES, '', nodeName)).metadata.labels)) return;
-    throw new PoolError('ERR_POOL', `node ${nodeName} does not match allowedTopologies`);
-  }
-
-  async function classOf(claim: PersistentVolumeClaim): Promise<StorageClass | undefined> {
-    try {
-      return await client.get<StorageClass>(STORAGECLASSES, '', storageClassOf(claim));
-    } catch (error) {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    }
-  }
-
-  /** Another machine may have room: the scheduler chooses again. */
-  async function reschedule(claim: PersistentVolumeClaim, error: PoolError): Promise<void> {
-    const { [ANNOTATION.selectedNode]: _, ...annotations } = claim.metadata.annotations ?? {};
-    if (error instanceof PoolTooSmallError) annotations[POOL_BYTES] = String(error.poolBytes);
-    const metadata = { ...claim.metadata, annotations };
-    await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, metadata });
-  }
-
-  async function expand(claim: PersistentVolumeClaim, volume: PersistentVolume): Promise<ReconcileResult> {
-    const { name = '' } = volume.metadata;
-    const handle = volume.spec?.csi?.volumeHandle ?? '';
-    // A machine with a copy leaves it to the one that has the volume itself, which may change meanwhile.
-    if (!(await (deps.has?.(handle) ?? pool.find(handle)))) return { requeueAfterMs: LOOK_MS };
-    const wanted = requestOf(claim);
-    const storage = claim.spec?.resources?.requests?.['storage'] ?? wanted.toString();
-    try {
-      say(claim, 'Normal', 'Resizing', `External resizer is resizing volume ${name}`);
-      await pool.resize(handle, wanted.value);
-      if (capacityOf(volume).compare(wanted) < 0) {
-        await client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', name, 'merge', { spec: { capacity: { storage } } });
-      }
-      const status = {
-        ...claim.status,
-        capacity: { ...claim.status?.capacity, storage },
-        allocatedResources: { ...claim.status?.allocatedResources, storage },
-      };
-      await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
-    } catch (error) {
-      if (error instanceof PoolError) {
-        say(claim, 'Warning', 'VolumeResizeFailed', `resize volume "${name}" failed: ${errorText(error)}`);
-      }
-      throw error;
-    }
-    say(claim, 'Normal', 'VolumeResizeSuccessful', 'Resize volume succeeded');
-    return {};
-  }
-
-  async function reclaim(volume: PersistentVolume | undefined): Promise<void> {
-    if (!volume || !isHere(volume)) return;
-    const { name = '', uid = '', resourceVersion = '', deletionTimestamp, finalizers = [] } = volume.metadata;
-    const deletes = isReclaimedByDeletion(volume);
-    if (deletionTimestamp === undefined) {
-      if (!deletes || volume.status?.phase !== 'Released' || !isClaimDeleted(volume)) return;
-      try {
-        await client.delete(PERSISTENTVOLUMES, '', name, { preconditions: { uid, resourceVersion } });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
-      return;
-    }
-    // Others hold it first: it is bound, or its data is in use.
-    if (!finalizers.includes(DATA_FINALIZER) || finalizers.length > 1) return;
-    const handle = volume.spec?.csi?.volumeHandle ?? '';
-    if (deletes && !isInUse(handle)) {
-      await deps.forget(handle, disposalOf(volume));
-      log.info('reclaimed a volume', { volume: name });
-    }
-    const others = nodesOfVolume(volume).filter((home) => home !== nodeName);
-    try {
-      if (others.length > 0) {
-        await client.patch(PERSISTENTVOLUMES, '', name, 'merge', {
-          metadata: { annotations: { [COPIES]: others.join(',') }, resourceVersion: volume.metadata.resourceVersion },
-        });
-        return;
-      }
-      await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
-        ...volume,
-        metadata: { ...volume.metadata, finalizers: [] },
-      });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
   return controller;
 }
 
@@ -406,4 +256,168 @@ export function volumeFor(
       ...(copies > 0 ? {} : { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } }),
     },
   };
+}
+
+async function sweep(context: Context): Promise<ReconcileResult> {
+  const { pool, claims, volumes, log, nodeName } = context;
+  const made = new Set(claims.list().flatMap((claim) => (isFullyBound(claim) ? [] : [nameFor(claim)])));
+  for (const name of await pool.listEmpty()) {
+    const volume = volumes.get('', name);
+    if (made.has(name) || (volume && isOn(nodeName, volume)) || (await isHereByNow(context, name))) continue;
+    await pool.remove(name);
+    log.info('removed an orphaned empty volume', { volume: name });
+  }
+  await pool.trim?.().catch((error: unknown) => {
+    log.warn('failed to trim the volume pool', { error: errorText(error) });
+  });
+  return { requeueAfterMs: SWEEP_MS };
+}
+
+/** What is known of claims may be newer than what is known of volumes. */
+async function isHereByNow({ client, nodeName }: Context, name: string): Promise<boolean> {
+  try {
+    return isOn(nodeName, await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', name));
+  } catch (error) {
+    if (isNotFound(error)) return false;
+    throw error;
+  }
+}
+
+async function provision(context: Context, claim: PersistentVolumeClaim): Promise<ReconcileResult | void> {
+  const { client, pool, volumes, nodeName, say } = context;
+  if (claim.spec?.volumeName || annotationOf(claim, ANNOTATION.selectedNode) !== nodeName) return;
+  const name = nameFor(claim);
+  if (volumes.get('', name)) return;
+  const storageClass = await classOf(client, claim);
+  if (storageClass?.provisioner !== SKEIN_DRIVER) return;
+  // Its data is sent here, and gets this name when all of it has arrived.
+  const isRestored = isRestoredClaim(claim) || trashIdOf(claim) !== undefined;
+  if (isRestored && !(await pool.find(name))) return { requeueAfterMs: RESTORE_LOOK_MS };
+  say(claim, 'Normal', 'Provisioning', `External provisioner is provisioning volume for claim "${keyOf(claim)}"`);
+  try {
+    check(claim);
+    await checkTopology(context, storageClass);
+    const settings = readParameters(storageClass);
+    if (settings.copies > 0) await context.needCopies();
+    const source = isRestored ? undefined : await findSource(client, claim, volumes);
+    if (source && settings.isDirectory)
+      throw new PoolError('ERR_POOL', 'a plain directory volume cannot have a dataSource');
+    if (source) await context.fill(name, requestOf(claim).value, source);
+    else await pool.create(name, requestOf(claim).value, settings.isDirectory);
+    await client.create<PersistentVolume>(PERSISTENTVOLUMES, volumeFor(claim, name, storageClass, settings, nodeName));
+  } catch (error) {
+    if (isAlreadyExists(error)) return;
+    const text = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorText(error)}`;
+    say(claim, 'Warning', 'ProvisioningFailed', text);
+    if (error instanceof PoolError && error.code === 'ERR_POOL_FULL') return reschedule(client, claim, error);
+    throw error;
+  }
+  say(claim, 'Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${name}`);
+  if (pool.unlimited !== undefined && storageClass.parameters?.[DIRECTORY] !== 'true') {
+    const text = `The size of volume ${name} is not enforced on node ${nodeName}, it is a plain directory: ${pool.unlimited}`;
+    say(claim, 'Warning', 'VolumeSizeNotEnforced', text);
+  }
+}
+
+/** The node may come from a pod's `nodeName`, or from an annotation that a user wrote. */
+async function checkTopology({ client, nodeName }: Context, storageClass: StorageClass): Promise<void> {
+  if (!storageClass.allowedTopologies?.length) return;
+  if (allowsNode(storageClass, (await client.get(NODES, '', nodeName)).metadata.labels)) return;
+  throw new PoolError('ERR_POOL', `node ${nodeName} does not match allowedTopologies`);
+}
+
+async function classOf(client: Client, claim: PersistentVolumeClaim): Promise<StorageClass | undefined> {
+  try {
+    return await client.get<StorageClass>(STORAGECLASSES, '', storageClassOf(claim));
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
+}
+
+/** Another machine may have room: the scheduler chooses again. */
+async function reschedule(client: Client, claim: PersistentVolumeClaim, error: PoolError): Promise<void> {
+  const { [ANNOTATION.selectedNode]: _, ...annotations } = claim.metadata.annotations ?? {};
+  if (error instanceof PoolTooSmallError) annotations[POOL_BYTES] = String(error.poolBytes);
+  const metadata = { ...claim.metadata, annotations };
+  await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, metadata });
+}
+
+async function expand(
+  context: Context,
+  claim: PersistentVolumeClaim,
+  volume: PersistentVolume,
+): Promise<ReconcileResult> {
+  const { client, pool, say } = context;
+  const { name = '' } = volume.metadata;
+  const handle = volume.spec?.csi?.volumeHandle ?? '';
+  // A machine with a copy leaves it to the one that has the volume itself, which may change meanwhile.
+  if (!(await (context.has?.(handle) ?? pool.find(handle)))) return { requeueAfterMs: LOOK_MS };
+  const wanted = requestOf(claim);
+  const storage = claim.spec?.resources?.requests?.['storage'] ?? wanted.toString();
+  try {
+    say(claim, 'Normal', 'Resizing', `External resizer is resizing volume ${name}`);
+    await pool.resize(handle, wanted.value);
+    if (capacityOf(volume).compare(wanted) < 0) {
+      await client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', name, 'merge', { spec: { capacity: { storage } } });
+    }
+    const status = {
+      ...claim.status,
+      capacity: { ...claim.status?.capacity, storage },
+      allocatedResources: { ...claim.status?.allocatedResources, storage },
+    };
+    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
+  } catch (error) {
+    if (error instanceof PoolError) {
+      say(claim, 'Warning', 'VolumeResizeFailed', `resize volume "${name}" failed: ${errorText(error)}`);
+    }
+    throw error;
+  }
+  say(claim, 'Normal', 'VolumeResizeSuccessful', 'Resize volume succeeded');
+  return {};
+}
+
+async function reclaim(context: Context, volume: PersistentVolume | undefined): Promise<void> {
+  const { client, log, nodeName } = context;
+  if (!volume || !isOn(nodeName, volume)) return;
+  const { name = '', uid = '', resourceVersion = '', deletionTimestamp, finalizers = [] } = volume.metadata;
+  const deletes = isReclaimedByDeletion(volume);
+  if (deletionTimestamp === undefined) {
+    if (!deletes || volume.status?.phase !== 'Released' || !isClaimDeleted(volume)) return;
+    try {
+      await client.delete(PERSISTENTVOLUMES, '', name, { preconditions: { uid, resourceVersion } });
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
+    return;
+  }
+  // Others hold it first: it is bound, or its data is in use.
+  if (!finalizers.includes(DATA_FINALIZER) || finalizers.length > 1) return;
+  const handle = volume.spec?.csi?.volumeHandle ?? '';
+  if (deletes && !isInUse(context, handle)) {
+    await context.forget(handle, disposalOf(volume));
+    log.info('reclaimed a volume', { volume: name });
+  }
+  const others = nodesOfVolume(volume).filter((home) => home !== nodeName);
+  try {
+    if (others.length > 0) {
+      await client.patch(PERSISTENTVOLUMES, '', name, 'merge', {
+        metadata: { annotations: { [COPIES]: others.join(',') }, resourceVersion: volume.metadata.resourceVersion },
+      });
+      return;
+    }
+    await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
+      ...volume,
+      metadata: { ...volume.metadata, finalizers: [] },
+    });
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+/** Whether a PersistentVolume that stays refers to the data. Administrators write such objects to use data again. */
+function isInUse({ volumes, nodeName }: Context, handle: string): boolean {
+  return volumes
+    .list()
+    .some((one) => one.spec?.csi?.volumeHandle === handle && isOn(nodeName, one) && !one.metadata.deletionTimestamp);
 }

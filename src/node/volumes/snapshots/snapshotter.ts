@@ -67,7 +67,7 @@ function disposalOf(content: VolumeSnapshotContent): Disposal {
 }
 
 export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
-  const { client, clock, contents, data, log } = deps;
+  const { contents } = deps;
   const controller = new Controller(deps, {
     name: 'volume-snapshots',
     workers: 2,
@@ -92,124 +92,149 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   async function reconcile(name: string): Promise<ReconcileResult | void> {
     const content = contents.get('', name);
     if (!content) return;
-    if (content.metadata.deletionTimestamp) return remove(content);
-    if (content.spec.source.snapshotHandle) return adopt(content, content.spec.source.snapshotHandle);
+    if (content.metadata.deletionTimestamp) return remove(deps, node, content);
+    if (content.spec.source.snapshotHandle) return adopt(deps, node, content, content.spec.source.snapshotHandle);
     const volume = deps.volumes.get('', content.spec.source.volumeHandle ?? '');
-    if (content.status?.snapshotHandle === undefined) return take(content, volume);
-    if (nodesOfSnapshot(content).includes(node) && volume) return spread(content, volume);
+    if (content.status?.snapshotHandle === undefined) return take(deps, node, content, volume);
+    if (nodesOfSnapshot(content).includes(node) && volume) return spread(deps, node, content, volume);
   }
 
-  /** A retained snapshot that is given a new content: each machine that has it says so. */
-  async function adopt(content: VolumeSnapshotContent, snapshotHandle: string): Promise<ReconcileResult | void> {
-    if (!isVolumeName(snapshotHandle) || !(await data.hasSnapshot(snapshotHandle))) {
-      return reportMissing(content, snapshotHandle);
-    }
-    const homes = nodesOfSnapshot(content);
-    const placed = homes.includes(node) ? content : await place(content, [...homes, node]);
-    if (placed.status?.readyToUse) return;
-    const status = { snapshotHandle, creationTime: clock.nowMs() * 1e6, readyToUse: true };
-    await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, { ...placed, status });
-    log.info('adopted a retained snapshot', { snapshot: snapshotHandle, content: content.metadata.name ?? '' });
-  }
-
-  async function reportMissing(content: VolumeSnapshotContent, handle: string): Promise<ReconcileResult | void> {
-    if (content.status?.readyToUse || content.status?.error) return;
-    const leftMs = Date.parse(content.metadata.creationTimestamp ?? '') + MISSING_AFTER_MS - clock.nowMs();
-    if (leftMs > 0) return { requeueAfterMs: leftMs };
-    const error = { message: `no running node has the snapshot ${handle}`, time: rfc3339(clock.nowMs()) };
-    await client.updateStatus(VOLUMESNAPSHOTCONTENTS, { ...content, status: { readyToUse: false, error } });
-  }
-
-  async function take(
-    content: VolumeSnapshotContent,
-    volume: PersistentVolume | undefined,
-  ): Promise<ReconcileResult | void> {
-    const { name = '' } = content.metadata;
-    const { volumeHandle = '' } = content.spec.source;
-    if (!volumeHandle) return;
-    // It may come here before anybody has taken one.
-    if (!(await data.has(volumeHandle))) return { requeueAfterMs: RETRY_MS };
-    try {
-      await data.take(volumeHandle, name);
-    } catch (error) {
-      const message = `cannot take a snapshot of ${volumeHandle} on node ${node}: ${errorText(error)}`;
-      if (content.status?.error?.message !== message) {
-        const failure = { message, time: rfc3339(clock.nowMs()) };
-        await client.updateStatus(VOLUMESNAPSHOTCONTENTS, {
-          ...content,
-          status: { readyToUse: false, error: failure },
-        });
-      }
-      throw error;
-    }
-    // Where it is first: a deletion that comes in between finds the data.
-    const annotations = { ...content.metadata.annotations, [COPIES]: node };
-    const placed = await client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
-      ...content,
-      metadata: { ...content.metadata, annotations },
-    });
-    await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
-      ...placed,
-      status: {
-        snapshotHandle: name,
-        creationTime: clock.nowMs() * 1e6,
-        readyToUse: true,
-        ...(volume ? { restoreSize: capacityOf(volume).value } : {}),
-      },
-    });
-    log.info('took a snapshot', { volume: volumeHandle, snapshot: name });
-  }
-
-  /** To the machines that have copies of the volume, by the first that has the snapshot and lives. */
-  async function spread(content: VolumeSnapshotContent, volume: PersistentVolume): Promise<ReconcileResult | void> {
-    if (annotationOf(volume, COPIES) === undefined) return;
-    const { name = '' } = content.metadata;
-    const present = nodesOfSnapshot(content);
-    const missing = nodesOfVolume(volume).filter((home) => !present.includes(home));
-    if (missing.length === 0) return;
-    const sender = present.find((home) => home === node || !isNotReadyFor(deps.nodes.get('', home), 0, clock.nowMs()));
-    if (sender !== node) return { requeueAfterMs: RETRY_MS };
-    const reached: string[] = [];
-    for (const home of missing) {
-      try {
-        await data.send(name, home);
-        reached.push(home);
-      } catch (error) {
-        log.warn('a snapshot was not copied', { snapshot: name, to: home, error: errorText(error) });
-      }
-    }
-    if (reached.length > 0) await place(content, [...present, ...reached]);
-    if (reached.length < missing.length) return { requeueAfterMs: RETRY_MS };
-  }
-
-  const place = (content: VolumeSnapshotContent, homes: readonly string[]) =>
-    client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
-      ...content,
-      metadata: { ...content.metadata, annotations: { ...content.metadata.annotations, [COPIES]: homes.join(',') } },
-    });
-
-  async function remove(content: VolumeSnapshotContent): Promise<ReconcileResult | void> {
-    const { name = '', finalizers = [] } = content.metadata;
-    if (!finalizers.includes(CONTENT_FINALIZER)) return;
-    // Machines that were taken out of the cluster are not waited for. This node is there as soon as any are known.
-    const homes = nodesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));
-    const isNobodys = homes.length === 0;
-    if (!isNobodys && !homes.includes(node)) return { requeueAfterMs: RETRY_MS };
-    if (content.spec.deletionPolicy === 'Delete' && !isNobodys)
-      await data.remove(content.spec.source.snapshotHandle ?? name, disposalOf(content));
-    const others = homes.filter((home) => home !== node);
-    try {
-      if (others.length > 0) await place(content, others);
-      else {
-        const left = finalizers.filter((finalizer) => finalizer !== CONTENT_FINALIZER);
-        await client.update(VOLUMESNAPSHOTCONTENTS, {
-          ...content,
-          metadata: { ...content.metadata, finalizers: left },
-        });
-      }
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
   return controller;
 }
+
+/** A retained snapshot that is given a new content: each machine that has it says so. */
+async function adopt(
+  deps: SnapshotterDeps,
+  node: string,
+  content: VolumeSnapshotContent,
+  snapshotHandle: string,
+): Promise<ReconcileResult | void> {
+  const { client, clock, data, log } = deps;
+  if (!isVolumeName(snapshotHandle) || !(await data.hasSnapshot(snapshotHandle))) {
+    return reportMissing(deps, content, snapshotHandle);
+  }
+  const homes = nodesOfSnapshot(content);
+  const placed = homes.includes(node) ? content : await place(client, content, [...homes, node]);
+  if (placed.status?.readyToUse) return;
+  const status = { snapshotHandle, creationTime: clock.nowMs() * 1e6, readyToUse: true };
+  await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, { ...placed, status });
+  log.info('adopted a retained snapshot', { snapshot: snapshotHandle, content: content.metadata.name ?? '' });
+}
+
+async function reportMissing(
+  { client, clock }: SnapshotterDeps,
+  content: VolumeSnapshotContent,
+  handle: string,
+): Promise<ReconcileResult | void> {
+  if (content.status?.readyToUse || content.status?.error) return;
+  const leftMs = Date.parse(content.metadata.creationTimestamp ?? '') + MISSING_AFTER_MS - clock.nowMs();
+  if (leftMs > 0) return { requeueAfterMs: leftMs };
+  const error = { message: `no running node has the snapshot ${handle}`, time: rfc3339(clock.nowMs()) };
+  await client.updateStatus(VOLUMESNAPSHOTCONTENTS, { ...content, status: { readyToUse: false, error } });
+}
+
+async function take(
+  deps: SnapshotterDeps,
+  node: string,
+  content: VolumeSnapshotContent,
+  volume: PersistentVolume | undefined,
+): Promise<ReconcileResult | void> {
+  const { client, clock, data, log } = deps;
+  const { name = '' } = content.metadata;
+  const { volumeHandle = '' } = content.spec.source;
+  if (!volumeHandle) return;
+  // It may come here before anybody has taken one.
+  if (!(await data.has(volumeHandle))) return { requeueAfterMs: RETRY_MS };
+  try {
+    await data.take(volumeHandle, name);
+  } catch (error) {
+    const message = `cannot take a snapshot of ${volumeHandle} on node ${node}: ${errorText(error)}`;
+    if (content.status?.error?.message !== message) {
+      const failure = { message, time: rfc3339(clock.nowMs()) };
+      await client.updateStatus(VOLUMESNAPSHOTCONTENTS, {
+        ...content,
+        status: { readyToUse: false, error: failure },
+      });
+    }
+    throw error;
+  }
+  // Where it is first: a deletion that comes in between finds the data.
+  const annotations = { ...content.metadata.annotations, [COPIES]: node };
+  const placed = await client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
+    ...content,
+    metadata: { ...content.metadata, annotations },
+  });
+  await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
+    ...placed,
+    status: {
+      snapshotHandle: name,
+      creationTime: clock.nowMs() * 1e6,
+      readyToUse: true,
+      ...(volume ? { restoreSize: capacityOf(volume).value } : {}),
+    },
+  });
+  log.info('took a snapshot', { volume: volumeHandle, snapshot: name });
+}
+
+/** To the machines that have copies of the volume, by the first that has the snapshot and lives. */
+async function spread(
+  deps: SnapshotterDeps,
+  node: string,
+  content: VolumeSnapshotContent,
+  volume: PersistentVolume,
+): Promise<ReconcileResult | void> {
+  const { client, clock, data, log } = deps;
+  if (annotationOf(volume, COPIES) === undefined) return;
+  const { name = '' } = content.metadata;
+  const present = nodesOfSnapshot(content);
+  const missing = nodesOfVolume(volume).filter((home) => !present.includes(home));
+  if (missing.length === 0) return;
+  const sender = present.find((home) => home === node || !isNotReadyFor(deps.nodes.get('', home), 0, clock.nowMs()));
+  if (sender !== node) return { requeueAfterMs: RETRY_MS };
+  const reached: string[] = [];
+  for (const home of missing) {
+    try {
+      await data.send(name, home);
+      reached.push(home);
+    } catch (error) {
+      log.warn('a snapshot was not copied', { snapshot: name, to: home, error: errorText(error) });
+    }
+  }
+  if (reached.length > 0) await place(client, content, [...present, ...reached]);
+  if (reached.length < missing.length) return { requeueAfterMs: RETRY_MS };
+}
+
+async function remove(
+  deps: SnapshotterDeps,
+  node: string,
+  content: VolumeSnapshotContent,
+): Promise<ReconcileResult | void> {
+  const { client, data } = deps;
+  const { name = '', finalizers = [] } = content.metadata;
+  if (!finalizers.includes(CONTENT_FINALIZER)) return;
+  // Machines that were taken out of the cluster are not waited for. This node is there as soon as any are known.
+  const homes = nodesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));
+  const isNobodys = homes.length === 0;
+  if (!isNobodys && !homes.includes(node)) return { requeueAfterMs: RETRY_MS };
+  if (content.spec.deletionPolicy === 'Delete' && !isNobodys)
+    await data.remove(content.spec.source.snapshotHandle ?? name, disposalOf(content));
+  const others = homes.filter((home) => home !== node);
+  try {
+    if (others.length > 0) await place(client, content, others);
+    else {
+      const left = finalizers.filter((finalizer) => finalizer !== CONTENT_FINALIZER);
+      await client.update(VOLUMESNAPSHOTCONTENTS, {
+        ...content,
+        metadata: { ...content.metadata, finalizers: left },
+      });
+    }
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+const place = (client: Client, content: VolumeSnapshotContent, homes: readonly string[]) =>
+  client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
+    ...content,
+    metadata: { ...content.metadata, annotations: { ...content.metadata.annotations, [COPIES]: homes.join(',') } },
+  });

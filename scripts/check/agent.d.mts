@@ -1,0 +1,2 @@
+export function agentProblems(files: ReadonlyMap<string, string>): string[];
+export function tableProblems(table: Readonly<Record<string, readonly string[]>>): string[];

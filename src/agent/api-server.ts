@@ -1,0 +1,94 @@
+/** The HTTPS server of this peer: the Kubernetes API, with skein's own routes and those of the features beside it. */
+import { processHarm } from '../admin/chaos.js';
+import { ClusterMetrics } from '../admin/cluster-metrics.js';
+import { dashboardPeers, Dashboard } from '../admin/dashboard.js';
+import { removeMachine, joinEndpoints, isWorkerIn } from '../admin/join-endpoints.js';
+import { PeerForwarder } from '../admin/peer-forwarding.js';
+import { createAdminApi, type AdminDeps } from '../admin/routes.js';
+import { describeStatus } from '../admin/status.js';
+import { Upgrades } from '../admin/upgrades.js';
+import type { Node } from '../api/types/core-v1.js';
+import { storeWarnings } from '../cluster/store-damage.js';
+import { ApiServer } from '../control/apiserver/http/server.js';
+import { nodeRangeWarnings } from '../joining/pod-range.js';
+import type { PeerFeatures } from './features.js';
+import type { Peer } from './peer.js';
+
+export function createApiServer(peer: Peer, features: PeerFeatures, importImage: AdminDeps['importImage']): ApiServer {
+  const { config, api, replica, certificates, audit } = peer;
+  const { clock, metrics, tracer } = peer.base;
+  const figures = new ClusterMetrics(clock, replica, peer.registry);
+  return new ApiServer(
+    {
+      ...api.server,
+      ...(audit ? { audit: audit.log } : {}),
+      health: [{ name: 'store', live: false, check: () => (replica.view ? undefined : 'no sequencer is reachable') }],
+      metrics,
+      ...(tracer ? { tracer } : {}),
+      metricsText: async () => figures.text() + features.metrics() + (await metrics.render()),
+      nodes: api.nodes,
+      resourceMetrics: api.resourceMetrics,
+      extension: createAdminApi(
+        { ...adminDeps(peer, features), importImage },
+        { routes: features.routes, upgrade: features.upgrade },
+      ),
+    },
+    {
+      port: config.apiPort,
+      host: config.listenAddress ?? '0.0.0.0',
+      tls: certificates.tls,
+      renewals: certificates,
+      corsAllowedOrigins: config.corsAllowedOrigins,
+    },
+  );
+}
+
+function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importImage'> {
+  const { base, config, identity, keyring, address, mesh, sites, replica, registry, api } = peer;
+  const { client, release, sessions, oidc } = api;
+  const { clock } = base;
+  const { membership } = mesh;
+  const { servers } = sites;
+  const fresh = () => api.reads.fresh(undefined);
+  const nodes = () => replica.list('', 'nodes') as readonly Node[];
+  const warnings = () => [
+    ...storeWarnings(config.dataDir, replica),
+    ...sites.warnings(),
+    ...nodeRangeWarnings(identity.clusterCidr, nodes()),
+    ...peer.containment.warnings(),
+    ...mesh.warnings(),
+    ...release.warnings(),
+    ...features.warnings(),
+  ];
+  const joining = { ...base, ...features.joins, client, replica, keyring, release, mesh, address };
+  return {
+    ...joinEndpoints({ ...joining, tls: () => peer.certificates.tls }, config),
+    removePeer: (name, force) => fresh().then(() => removeMachine(joining, name, force)),
+    caPem: () => keyring.ca.certPem,
+    status: () => ({
+      ...describeStatus(identity.clusterId, replica, mesh, clock.monotonicMs(), warnings()),
+      kubernetes: release.state,
+      ...features.status(),
+    }),
+    history: { registry, past: (key) => replica.past(key), fresh },
+    logs: { clock, nodes, open: (node, path, signal) => api.nodes.open(node, path, signal) },
+    conflicts: { registry, conflicts: () => replica.conflicts, fresh },
+    upgrades: new Upgrades({ calls: servers.calls }),
+    network: (test) => sites.reports.collect(test),
+    forwarder: new PeerForwarder({
+      clock,
+      ca: () => keyring.ca,
+      // A worker's API port leads to a peer.
+      servers: { api: (name) => (isWorkerIn(replica, name) ? servers.kubelet(name) : servers.api(name)) },
+    }),
+    sessions,
+    oidc,
+    dashboard: new Dashboard({ self: membership.self.name, peers: () => dashboardPeers(membership) }),
+    chaos: {
+      ...base,
+      enabled: config.chaos,
+      living: () => membership.members().filter(({ liveness }) => liveness !== 'dead').length,
+      harm: processHarm((seconds) => mesh.isolate(seconds)),
+    },
+  };
+}

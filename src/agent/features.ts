@@ -1,0 +1,59 @@
+/** The optional features of a full peer (ADR 54). Those that run on every node are listed in `node.ts`. */
+import type { Node } from '../api/types/core-v1.js';
+import { createBackups } from '../backups/feature.js';
+import { combineFeatures } from '../feature/feature.js';
+import { createFederation } from '../federation/feature.js';
+import { apiAddresses } from '../joining/joins.js';
+import { createRegistry } from '../registry/feature.js';
+import { createKeyRotation } from '../rotation/feature.js';
+import { createWorkers } from '../workers/feature.js';
+import type { Peer } from './peer.js';
+
+export type PeerFeatures = ReturnType<typeof createFeatures>;
+
+/** `onFailure` ends the agent. */
+export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) {
+  const { base, nodeDeps, config, identity, keyring, certificates, mesh, replica, api, sites, directory } = peer;
+  const { gate, disk, request, peerServers, isCurrent } = peer;
+  const { client, reads, serviceAccounts } = api;
+  const { nodeName, clusterId } = identity;
+  const { dataDir } = config;
+  const { servers } = sites;
+  const common = { keyring, certificates, mesh, replica };
+
+  const rotation = createKeyRotation(base, { ...common, dataDir, request, gate, disk, client, serviceAccounts });
+  const workers = createWorkers(base, config, {
+    ...common,
+    identity,
+    ca: () => keyring.ca,
+    rotation,
+    api,
+    directory,
+    onFailure,
+  });
+  const registry = createRegistry(nodeDeps, { config, nodeName, calls: servers.calls, peerServers, isCurrent });
+  const backups = createBackups(
+    { ...base, client, replica, reads, servers, registry: registry.parts, keyring, rotation },
+    identity,
+    dataDir,
+  );
+  const federation = createFederation(nodeDeps, {
+    nodeName,
+    clusterId,
+    mesh: mesh.peerMesh,
+    tls: () => certificates.tls,
+    addresses: (first) => apiAddresses(peer, config, first),
+    calls: servers.calls,
+    registry: registry.own,
+    hosts: sites.addresses,
+    ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,
+  });
+
+  return {
+    ...combineFeatures([rotation, workers, registry, backups, federation]),
+    /** What a join depends on. */
+    joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
+    /** What this peer's node depends on. */
+    node: { peerMesh: workers.pathMesh, registry },
+  };
+}

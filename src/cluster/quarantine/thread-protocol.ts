@@ -1,0 +1,26 @@
+/** What the main thread, which is the watchdog, and the agent thread tell each other. */
+import type { PeerContacts } from './peer-notifier.js';
+import type { QuarantineRecord } from './record.js';
+import type { ThreadFacts } from '../../host/watchdog/judge.js';
+
+export interface AgentThreadData<Config = unknown> {
+  readonly config: Config;
+  /** The memory of the work board. */
+  readonly board: SharedArrayBuffer;
+  /** Quarantine records that may not be in the store yet. */
+  readonly unpublished: readonly QuarantineRecord[];
+  /** How often this process has restarted the thread. */
+  readonly restarts: number;
+}
+
+export type FromAgentThread =
+  | { readonly type: 'loaded'; readonly facts: ThreadFacts; readonly threadPath: string | undefined }
+  | { readonly type: 'contacts'; readonly contacts: PeerContacts }
+  | { readonly type: 'progress' | 'ready' }
+  /** It has stopped in good order; with an error if it could not start or go on, which a restart would not cure. */
+  | { readonly type: 'ended'; readonly error: Error | undefined }
+  /** Its state cannot be trusted any more. */
+  | { readonly type: 'crashed'; readonly reason: string };
+
+/** The only message to the agent thread: stop in good order. */
+export const STOP = 'stop';

@@ -1,0 +1,36 @@
+/** Reads the settings that describe this machine's Node. */
+import type { Taint } from '../../api/types/core-v1.js';
+
+export const EFFECTS = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'] as const;
+
+function splitAt(text: string, separator: string): [string, string] {
+  const at = text.indexOf(separator);
+  return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+/** `key=value`; the value may be empty. */
+export const parseLabel = (text: string): [key: string, value: string] => splitAt(text, '=');
+
+/** `key[=value]:Effect`; undefined without a known effect. */
+export function parseTaint(text: string): Taint | undefined {
+  const [label, written] = splitAt(text, ':');
+  const [key, value] = parseLabel(label);
+  const effect = EFFECTS.find((one) => one === written);
+  return effect && { key, ...(value === '' ? {} : { value }), effect };
+}
+
+export interface NodeObjectSettings {
+  readonly nodeLabels?: readonly string[] | undefined;
+  readonly nodeTaints?: readonly string[] | undefined;
+  readonly providerId?: string | undefined;
+  readonly cloudProvider: 'none' | 'external';
+}
+
+export const nodeOptionsOf = (config: NodeObjectSettings, address: { readonly own: string }) => ({
+  labels: Object.fromEntries((config.nodeLabels ?? []).map(parseLabel)),
+  taints: (config.nodeTaints ?? []).flatMap((text) => parseTaint(text) ?? []),
+  providerId: config.providerId,
+  get providedAddress() {
+    return config.cloudProvider === 'external' ? address.own : undefined;
+  },
+});

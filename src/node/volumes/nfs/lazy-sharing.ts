@@ -1,0 +1,55 @@
+/** Loads the sharing of volumes over NFS once a volume needs it. */
+import type { Service } from '../../../base/lifecycle.js';
+import { errorText } from '../../../base/log.js';
+import { isSharedOverNfs } from '../../../api/storage/claims.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Informer } from '../../../client/informer.js';
+import type { NfsSharing, NfsSharingDeps } from './sharing.js';
+import { exportedVolumes } from '../replicated/volume-users.js';
+import { lazyHandlers, type NodeHandlers } from '../../../client/node-calls/calls.js';
+
+export interface LazyNfsSharing extends Service {
+  readonly handlers: NodeHandlers;
+  readonly mount: NfsSharing['mounts']['mount'];
+  /** Stops serving a volume that is to be deleted. */
+  readonly unexport: (volume: string) => Promise<void>;
+}
+
+export function lazyNfsSharing(
+  deps: NfsSharingDeps & {
+    readonly volumes: Informer<PersistentVolume>;
+    readonly nodes: Informer<Node>;
+    readonly leasesSynced: Promise<void>;
+  },
+  nodeName: string,
+  dataDir: string,
+): LazyNfsSharing {
+  let loading: Promise<NfsSharing> | undefined;
+  let sharing: NfsSharing | undefined;
+  let isStopped = false;
+  const load = () =>
+    (loading ??= (async () => {
+      const module = await import('./sharing.js');
+      // Until then every volume seems to be gone, and its server would be stopped.
+      await Promise.all([deps.volumes.synced, deps.nodes.synced, deps.leasesSynced]);
+      sharing = new module.NfsSharing(deps, nodeName, dataDir);
+      if (isStopped) sharing.stop();
+      return sharing;
+    })());
+  const begin = () =>
+    void load().catch((error: unknown) => deps.log.error('failed to load NFS sharing', { error: errorText(error) }));
+  return {
+    name: 'volumes/nfs',
+    async start() {
+      deps.volumes.addHandler({ onUpsert: (volume) => (isSharedOverNfs(volume) ? begin() : undefined) });
+      if ((await exportedVolumes(dataDir)).length > 0) begin();
+    },
+    stop() {
+      isStopped = true;
+      return Promise.resolve(sharing?.stop());
+    },
+    handlers: lazyHandlers('nfs', async () => (await load()).exports.handlers),
+    mount: async (...args) => (await load()).mounts.mount(...args),
+    unexport: async (volume) => (await loading)?.exports.remove(volume),
+  };
+}

@@ -1,0 +1,219 @@
+/** The volumes of this machine put together: where their data is, what makes them, and how the kubelet gets them. */
+import type { Client } from '../../client/client.js';
+import type { ComponentBase } from '../../client/component.js';
+import { launchedCommand } from '../../host/launcher.js';
+import { readMachineInstance } from '../../host/machine-instance.js';
+import type { Service } from '../../base/lifecycle.js';
+import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
+import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../../api/storage/snapshots.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { createEventRecorder } from '../../client/event-recorder.js';
+import { Informer } from '../../client/informer.js';
+import { archiveHandlers, trialCleaner } from './archives/volume-archives.js';
+import { ClaimVolumes, type ClaimMounter } from './claims/claim-volumes.js';
+import { ExclusiveVolumes } from './claims/exclusive-volumes.js';
+import { CsiPaths } from './csi/csi-paths.js';
+import { CsiVolumes } from './csi/csi-volumes.js';
+import { DriverRegistry } from './csi/driver-registry.js';
+import { publishDrivers, updatePeriodMsOf } from './csi/node-object.js';
+import { hostPath } from './host-path.js';
+import { localProvisioner } from './local/provisioner.js';
+import { objectSource } from './object-source.js';
+import { MachinePool } from './pool/machine-pool.js';
+import { PoolRecovery } from './pool/recovery.js';
+import { ReplicatedVolumes } from './replicated/replicated-volumes.js';
+import { transferHandlers } from './replicated/transfer.js';
+import { recordUse, volumesInUse } from './replicated/volume-users.js';
+import { mountWriters } from '../../host/writers.js';
+import { ServiceAccountTokens, type TokenKeys } from './service-account-tokens.js';
+import { snapshotter } from './snapshots/snapshotter.js';
+import { TrashKeeper } from './trash/keeper.js';
+import { PoolTrashDisk } from './trash/pool-trash-disk.js';
+import { DAY_MS } from './trash/trash.js';
+import { VolumeUsage } from './usage.js';
+import { lazyHandlers, type NodeCalls, type NodeHandlers } from '../../client/node-calls/calls.js';
+import { lazyNfsSharing } from './nfs/lazy-sharing.js';
+
+export interface NodeVolumes {
+  readonly claims: ClaimMounter;
+  readonly use: VolumeUsage['of'];
+  /** For features that copy the data of volumes. */
+  readonly data: PoolParts & { stateOf(volume: string): ReturnType<typeof stateOf> };
+  /** In the order to start them. */
+  readonly services: readonly Service[];
+  readonly handlers: NodeHandlers;
+}
+
+export interface NodeVolumesDeps extends ComponentBase {
+  readonly client: Client;
+  readonly tokenKeys?: TokenKeys;
+  /** All nodes; started by the caller. */
+  readonly nodes: Informer<Node>;
+  readonly calls: NodeCalls;
+  readonly registeredPeers: () => readonly string[] | undefined;
+}
+
+export interface NodeVolumesSettings {
+  readonly nodeName: string;
+  readonly dataDir: string;
+  readonly volumeGigabytes: number;
+  readonly volumeDevice?: string | undefined;
+  readonly volumeTrashDays: number;
+  readonly kubeletDir: string;
+}
+
+export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSettings): NodeVolumes {
+  const { nodeName, dataDir, kubeletDir } = settings;
+  const { known, keeper } = createPool(deps, settings);
+  const { pool, claims, volumes, contents } = known;
+  const paths = new CsiPaths(kubeletDir);
+  const sharedWriters = async (name: string) => {
+    const csi = volumes.get('', name)?.spec?.csi;
+    if (!csi) return undefined;
+    return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
+  };
+  const replicated = new ReplicatedVolumes(
+    { ...known, sharedWriters, instance: readMachineInstance() },
+    nodeName,
+    dataDir,
+  );
+  const nfs = lazyNfsSharing({ ...known, replicated, leasesSynced: replicated.leasesSynced }, nodeName, dataDir);
+  const { drivers, csi } = createCsi(known, paths, replicated, nodeName);
+  const has = (volume: string) => replicated.has(volume);
+  const provisioner = localProvisioner(
+    {
+      ...known,
+      has,
+      forget: async (volume, disposal) => {
+        await nfs.unexport(volume);
+        await replicated.forget(volume, disposal);
+      },
+      needCopies: async () => void (await pool.btrfs()),
+      fill: (volume, bytes, source) => replicated.fill(volume, bytes, source),
+    },
+    nodeName,
+  );
+  const usage = new VolumeUsage(
+    { ...known, has, isFenced: (volume) => replicated.isFenced(volume), otherUse: (volume) => csi.use(volume) },
+    nodeName,
+  );
+  const users = {
+    unexport: nfs.unexport,
+    kill: (volume: string, mounts: string) => replicated.killUsers(volume, mounts),
+  };
+  const recovery = new PoolRecovery({ ...known, users, onChange: () => usage.lookSoon() }, nodeName);
+  return {
+    claims: new ClaimVolumes({
+      ...known,
+      csi,
+      hostPath,
+      mountShared: nfs.mount,
+      exclusive: new ExclusiveVolumes(dataDir),
+      acquire: async (volume, directory) => {
+        await recordUse(directory, volume);
+        await replicated.leases.acquire(volume);
+      },
+      endedAtMs: (volume) => replicated.endedAtMs(volume),
+    }),
+    services: [
+      provisioner,
+      snapshotter({ ...known, data: replicated }, nodeName),
+      contents,
+      usage,
+      trialCleaner(known),
+      keeper,
+      recovery,
+      nfs,
+      ...replicated.services,
+      drivers,
+      claims,
+      volumes,
+    ],
+    data: { ...known, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
+    use: (namespace, claim) => usage.of(namespace, claim),
+    handlers: {
+      ...transferHandlers(replicated, deps.clock),
+      ...archivesOf(known, replicated, nodeName),
+      ...nfs.handlers,
+      ...lazyHandlers('trash', async () =>
+        (await import('./trash/server.js')).trashHandlers({ ...deps, node: nodeName, keeper }),
+      ),
+    },
+  };
+}
+
+type PoolParts = ReturnType<typeof createPool>['known'];
+
+/** Creates the pool and its trash, with the informers that all parts share. */
+function createPool(
+  deps: NodeVolumesDeps,
+  { nodeName, dataDir, volumeGigabytes, volumeDevice, volumeTrashDays }: NodeVolumesSettings,
+) {
+  const command = launchedCommand;
+  const pool = new MachinePool(
+    { ...deps, command },
+    {
+      root: dataDir,
+      fileBytes: volumeGigabytes * 2 ** 30,
+      ...(volumeDevice === undefined ? {} : { device: volumeDevice }),
+    },
+  );
+  const claims = new Informer<PersistentVolumeClaim>(deps, PERSISTENTVOLUMECLAIMS);
+  const volumes = new Informer<PersistentVolume>(deps, PERSISTENTVOLUMES);
+  const contents = new Informer<VolumeSnapshotContent>(deps, VOLUMESNAPSHOTCONTENTS);
+  const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
+  const keeper = new TrashKeeper(
+    { ...deps, events, volumes, claims, disk: new PoolTrashDisk(command, pool) },
+    nodeName,
+    volumeTrashDays * DAY_MS,
+  );
+  const { trash } = keeper;
+  const known = { ...deps, command, pool, trash, claims, volumes, contents, events };
+  return { known, keeper };
+}
+
+function createCsi(deps: PoolParts, paths: CsiPaths, replicated: ReplicatedVolumes, nodeName: string) {
+  const drivers = new DriverRegistry(
+    {
+      ...deps,
+      publish: (present) => publishDrivers(deps.client, nodeName, present),
+      updatePeriodMs: (name) => updatePeriodMsOf(deps.client, name),
+    },
+    paths.registry,
+  );
+  const csi = new CsiVolumes(
+    {
+      ...deps,
+      paths,
+      drivers,
+      objects: objectSource(deps.client),
+      tokens: new ServiceAccountTokens(deps),
+      leases: {
+        acquire: (volume) => replicated.leases.acquire(volume),
+        guard: (volume) => replicated.leases.guard(volume),
+        release: (volume) => replicated.leases.release(volume, undefined),
+      },
+    },
+    nodeName,
+  );
+  return { drivers, csi };
+}
+
+const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: string) =>
+  archiveHandlers({
+    ...known,
+    node: nodeName,
+    frozen: (volume, path, use) => replicated.frozen(volume, path, use),
+    frozenCopy: (...args) => replicated.frozenCopy(...args),
+    isCopy: (volume) => replicated.isCopy(volume),
+    has: (volume) => replicated.has(volume),
+    unpacked: (volume) => replicated.unpacked(volume),
+    loaded: (volume) => replicated.loaded(volume),
+  });
+
+async function stateOf(replicated: ReplicatedVolumes, dataDir: string, volume: string) {
+  if (!(await replicated.has(volume))) return 'absent';
+  if (!(await volumesInUse(dataDir)).has(volume)) return 'idle';
+  // Without its lease, this node may be cut off from the one that writes now.
+  return replicated.leases.holding().has(volume) ? 'used' : 'absent';
+}

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import { agentProblems, tableProblems } from '../../../scripts/check/agent.mjs';
+
+describe('the rule for src/agent', () => {
+  const problemsOf = (text: string, file = 'src/agent/node.ts') => agentProblems(new Map([[file, text]]));
+
+  for (const [what, line] of [
+    ['a class', 'export class Joins {'],
+    ['a controller', 'const upkeep = new Controller(deps, options);'],
+    ['a write', "await client.patch(NODES, '', name, 'merge', patch);"],
+    ['a timer', 'base.clock.timer(20_000, restart);'],
+    ['the refusal of a request', 'if (refusal) throw badRequest(refusal);'],
+    ['a wrapper of the runtime', 'return overriding(runtime, own);'],
+    ['files, sockets or programs', "import { rm } from 'node:fs/promises';"],
+  ]) {
+    it(`refuses ${what}`, () => {
+      assert.deepEqual(problemsOf(`// Wires.\n${line}\n`), [
+        `src/agent/node.ts:2: ${what}: move it to the part or feature that it belongs to`,
+      ]);
+    });
+  }
+
+  it('accepts wiring, comments and error classes', () => {
+    const text = '/** No class here. */\nclass ConfigError extends Error {}\nconst dns = new NodeDns(deps, settings);';
+    assert.deepEqual(problemsOf(text), []);
+  });
+
+  it('refuses subfolders, a 33rd file and too many lines', () => {
+    assert.match(problemsOf('', 'src/agent/roles/worker.ts').join(), /no subfolders/);
+    const files = (count: number) => new Map(Array.from({ length: count }, (_, i) => [`src/agent/${i}.ts`, '']));
+    assert.deepEqual(agentProblems(files(32)), []);
+    assert.match(agentProblems(files(33)).join(), /has 33 files/);
+    assert.match(problemsOf('wire();\n'.repeat(2_501)).join(), /has 2501 lines/);
+  });
+});
+
+describe('the rule for the import table', () => {
+  const table = { agent: ['feature', 'backups/feature.js'], admin: ['api'], backups: ['feature', 'admin'] };
+
+  it('lets features import layers, and the agent import features', () => {
+    assert.deepEqual(tableProblems(table), []);
+  });
+
+  it('refuses a layer that imports a feature, and a feature that imports the agent', () => {
+    assert.match(tableProblems({ ...table, admin: ['backups/peer'] }).join(), /admin must not .* backups\/peer/);
+    assert.match(tableProblems({ ...table, backups: ['feature', 'agent'] }).join(), /backups must not .* agent/);
+  });
+});
