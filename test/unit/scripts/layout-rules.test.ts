@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { agentProblems, tableProblems } from '../../../scripts/check/agent.mjs';
 
 describe('the rule for src/agent', () => {
@@ -44,5 +48,28 @@ describe('the rule for the import table', () => {
   it('refuses a layer that imports a feature, and a feature that imports the agent', () => {
     assert.match(tableProblems({ ...table, admin: ['backups/peer'] }).join(), /admin must not .* backups\/peer/);
     assert.match(tableProblems({ ...table, backups: ['feature', 'agent'] }).join(), /backups must not .* agent/);
+  });
+});
+
+describe('the limit on the length of a function', () => {
+  it('accepts 100 lines in src, and refuses 101', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'skein-lint-'));
+    try {
+      cpSync('.oxlintrc.json', join(folder, '.oxlintrc.json'));
+      mkdirSync(join(folder, 'src'));
+      for (const lines of [100, 101]) {
+        const body = '  step();\n'.repeat(lines - 2);
+        writeFileSync(join(folder, `src/of-${lines}.ts`), `export function run(step: () => void) {\n${body}}\n`);
+      }
+      const { status, stdout } = spawnSync(resolve('node_modules/.bin/oxlint'), ['--format', 'unix', 'src'], {
+        cwd: folder,
+        encoding: 'utf8',
+      });
+      assert.equal(status, 1);
+      assert.match(stdout, /of-101\.ts.*max-lines-per-function/);
+      assert.doesNotMatch(stdout, /of-100\.ts/);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
   });
 });

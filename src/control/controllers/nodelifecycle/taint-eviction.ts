@@ -49,7 +49,7 @@ export function taintEvictionController(
   liveness: NodeLiveness,
   options: TaintEvictionOptions = {},
 ): Service {
-  const { client, clock } = deps;
+  const { clock } = deps;
   const nodes = deps.informers.of<Node>(NODES);
   const pods = deps.informers.of<Pod>(PODS);
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
@@ -104,142 +104,35 @@ export function taintEvictionController(
       scheduled.delete(key);
       return;
     }
-    if (pod.metadata.deletionTimestamp) return finishOnLostNode(pod, node.metadata.name ?? '');
+    if (pod.metadata.deletionTimestamp)
+      return finishOnLostNode(deps, pod, judge.judge(node.metadata.name ?? ''), options);
     const nowMs = clock.nowMs();
     const noted = scheduled.get(key);
     const seenMs = noted === undefined || isTakenBack(noted, nowMs) ? nowMs : noted;
     const due = isPodTerminated(pod) ? undefined : evictionMs(pod, node.spec?.taints ?? [], seenMs, nowMs);
     if (due === undefined) {
-      if (scheduled.delete(key)) event(pod, `Cancelling deletion of Pod ${key}`);
-      return keep(pod, undefined);
+      if (scheduled.delete(key)) event(deps, pod, `Cancelling deletion of Pod ${key}`);
+      return keep(deps, pod, undefined);
     }
     scheduled.set(key, seenMs);
     const waitMs = Math.max(due - clock.nowMs(), nextEvictionMs - clock.monotonicMs());
     if (waitMs > 0) return { requeueAfterMs: waitMs };
-    if (hasStaleTaint(node)) return { requeueAfterMs: STALE_TAINT_MS };
+    if (hasStaleTaint(deps, liveness, livenessChangedMs, node)) return { requeueAfterMs: STALE_TAINT_MS };
     // The peers of a healed partition return one by one, and this pod's node may be the next.
     const graceMs = (reappeared.get(key) ?? -Infinity) + STALE_TAINT_MS - clock.monotonicMs();
     if (graceMs > 0 && !deps.majority.held()) return { requeueAfterMs: graceMs };
-    const isGuess = await isGuessAbout(pod);
-    const reason = reasonToStay(pod, node, seenMs, isGuess);
+    const isGuess = await isGuessAbout(deps, pod);
+    const reason = reasonToStay(deps, pod, node, seenMs, isGuess);
     if (reason !== undefined) {
-      await keep(pod, reason);
+      await keep(deps, pod, reason);
       return { requeueAfterMs: REFUGE_CHECK_MS };
     }
     // Another worker may have taken the turn while the majority was asked.
     if (nextEvictionMs > clock.monotonicMs()) return { requeueAfterMs: nextEvictionMs - clock.monotonicMs() };
     nextEvictionMs = clock.monotonicMs() + intervalMs;
-    await evict(pod, isGuess);
+    await evict(deps, pod, isGuess);
   }
 
-  /** Right after a merge, the nodes of the other side still have the taint that this side gave them. */
-  function hasStaleTaint(node: Node): boolean {
-    if (!isGivenUp(node)) return false;
-    const { name = '' } = node.metadata;
-    if (liveness.isAlive(name) !== true) return deps.majority.includes(name);
-    return clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
-  }
-
-  /** Only a Job treats a minority's eviction differently, so other pods do not wait for the round trip. */
-  async function isGuessAbout(pod: Pod): Promise<boolean> {
-    const { majority } = deps;
-    return controllerOf(pod)?.kind === JOBS.kind && isOutOfReach(pod, nodes, majority) && !(await majority.confirm());
-  }
-
-  /** Why the loss of its node does not cost this pod its life; undefined when it does, or something else does. */
-  function reasonToStay(pod: Pod, node: Node, seenMs: number, isGuess: boolean): string | undefined {
-    const others = (node.spec?.taints ?? []).filter(({ key }) => key !== NOT_READY && key !== UNREACHABLE);
-    const otherDue = evictionMs(pod, others, seenMs, clock.nowMs());
-    if (otherDue !== undefined && otherDue <= clock.nowMs()) return undefined;
-    if (!controllerOf(pod)) return 'no controller would replace this pod';
-    if (isGuess && !wouldBeReplaced(pod, jobs)) return 'its Job would not retry it, and there is no majority';
-    const fits = fitsOn(pod);
-    const refuge = nodes.list().some((other) => other !== node && readyOf(other) === 'True' && fits(other));
-    return refuge ? undefined : 'no other node may run this pod';
-  }
-
-  /** Marks a pod that stays with its lost node, once; without a reason, it no longer does. */
-  async function keep(pod: Pod, reason: string | undefined): Promise<void> {
-    if (isKept(pod) === (reason !== undefined)) return;
-    const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== 'DisruptionTarget');
-    const kept = {
-      type: 'DisruptionTarget',
-      status: 'True',
-      reason: KEPT,
-      message: `The node is lost; ${reason}: it is kept, and runs on when the node returns`,
-      lastTransitionTime: rfc3339(clock.nowMs()),
-    };
-    const status = { ...pod.status, conditions: reason === undefined ? others : [...others, kept] };
-    try {
-      await client.updateStatus<Pod>(PODS, { ...pod, status });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
-
-  async function evict(pod: Pod, isGuess: boolean): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = pod.metadata;
-    const conditions = pod.status?.conditions ?? [];
-    const others = conditions.filter(({ type }) => type !== 'DisruptionTarget' && type !== PRESUMED_LOST);
-    if (isGuess) others.push(presumedLostCondition(clock.nowMs()));
-    const disrupted = {
-      type: 'DisruptionTarget',
-      status: 'True',
-      reason: 'DeletionByTaintManager',
-      message: 'Taint manager: deleting due to NoExecute taint',
-      lastTransitionTime: rfc3339(clock.nowMs()),
-    };
-    // Once: a deletion may be refused for long, and a write with each try would wake this at once.
-    const isMarked =
-      conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason) &&
-      conditions.some(({ type }) => type === PRESUMED_LOST) === isGuess;
-    try {
-      if (!isMarked) {
-        await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions: [...others, disrupted] } });
-        event(pod, `Marking for deletion Pod ${keyOf(pod)}`);
-      }
-      await client.delete(PODS, namespace, name, { preconditions: { uid } });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
-  }
-
-  async function finishOnLostNode(pod: Pod, nodeName: string): Promise<ReconcileResult | void> {
-    const life = judge.judge(nodeName);
-    // Its own kubelet ends it; asked again when the liveness changes, or the time to decide is over.
-    if (life.state === 'alive') return life.waitMs === undefined ? undefined : { requeueAfterMs: life.waitMs };
-    const leftMs = patienceLeftMs(life.state, life.forMs, options);
-    if (leftMs > 0) return { requeueAfterMs: leftMs };
-    const {
-      namespace = '',
-      name = '',
-      uid = '',
-      resourceVersion = '',
-      deletionTimestamp = '',
-      deletionGracePeriodSeconds = 0,
-    } = pod.metadata;
-    const givenMs = deletionGracePeriodSeconds * 1000;
-    const graceMs = remainingMs(Date.parse(deletionTimestamp) - givenMs, givenMs, clock.nowMs());
-    if (graceMs > 0 && !isFenced(pod)) return { requeueAfterMs: graceMs };
-    try {
-      await client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid, resourceVersion } });
-    } catch (error) {
-      // A pod that has changed is looked at again: a merge may have undone its deletion.
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    }
-  }
-
-  function isFenced(pod: Pod): boolean {
-    return claimNamesOf(pod).some((name) => {
-      const claim = claims.get(pod.metadata.namespace ?? '', name);
-      const volume = volumes.get('', claim?.spec?.volumeName ?? '');
-      return volume !== undefined && hasWriteLease(volume);
-    });
-  }
-
-  function event(pod: Pod, message: string): void {
-    deps.events('taint-eviction-controller').event(pod, 'Normal', 'TaintManagerEviction', message);
-  }
   return listening(controller, () =>
     liveness.onChange((name) => {
       livenessChangedMs = clock.monotonicMs();
@@ -254,3 +147,129 @@ const isGivenUp = (node: Node | undefined): boolean =>
 /** Whether it was marked as one that stays with its lost node. */
 const isKept = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, reason }) => type === 'DisruptionTarget' && reason === KEPT) === true;
+
+/** Only a Job treats a minority's eviction differently, so other pods do not wait for the round trip. */
+async function isGuessAbout(deps: SharedDeps, pod: Pod): Promise<boolean> {
+  const nodes = deps.informers.of<Node>(NODES);
+  const { majority } = deps;
+  return controllerOf(pod)?.kind === JOBS.kind && isOutOfReach(pod, nodes, majority) && !(await majority.confirm());
+}
+
+/** Why the loss of its node does not cost this pod its life; undefined when it does, or something else does. */
+function reasonToStay(
+  { clock, informers }: SharedDeps,
+  pod: Pod,
+  node: Node,
+  seenMs: number,
+  isGuess: boolean,
+): string | undefined {
+  const nodes = informers.of<Node>(NODES);
+  const jobs = informers.of<Job>(JOBS);
+  const others = (node.spec?.taints ?? []).filter(({ key }) => key !== NOT_READY && key !== UNREACHABLE);
+  const otherDue = evictionMs(pod, others, seenMs, clock.nowMs());
+  if (otherDue !== undefined && otherDue <= clock.nowMs()) return undefined;
+  if (!controllerOf(pod)) return 'no controller would replace this pod';
+  if (isGuess && !wouldBeReplaced(pod, jobs)) return 'its Job would not retry it, and there is no majority';
+  const fits = fitsOn(pod);
+  const refuge = nodes.list().some((other) => other !== node && readyOf(other) === 'True' && fits(other));
+  return refuge ? undefined : 'no other node may run this pod';
+}
+
+function isFenced({ informers }: SharedDeps, pod: Pod): boolean {
+  const claims = informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+  const volumes = informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  return claimNamesOf(pod).some((name) => {
+    const claim = claims.get(pod.metadata.namespace ?? '', name);
+    const volume = volumes.get('', claim?.spec?.volumeName ?? '');
+    return volume !== undefined && hasWriteLease(volume);
+  });
+}
+
+async function finishOnLostNode(
+  deps: SharedDeps,
+  pod: Pod,
+  life: ReturnType<LivenessJudge['judge']>,
+  options: Patience,
+): Promise<ReconcileResult | void> {
+  const { client, clock } = deps;
+  // Its own kubelet ends it; asked again when the liveness changes, or the time to decide is over.
+  if (life.state === 'alive') return life.waitMs === undefined ? undefined : { requeueAfterMs: life.waitMs };
+  const leftMs = patienceLeftMs(life.state, life.forMs, options);
+  if (leftMs > 0) return { requeueAfterMs: leftMs };
+  const {
+    namespace = '',
+    name = '',
+    uid = '',
+    resourceVersion = '',
+    deletionTimestamp = '',
+    deletionGracePeriodSeconds = 0,
+  } = pod.metadata;
+  const givenMs = deletionGracePeriodSeconds * 1000;
+  const graceMs = remainingMs(Date.parse(deletionTimestamp) - givenMs, givenMs, clock.nowMs());
+  if (graceMs > 0 && !isFenced(deps, pod)) return { requeueAfterMs: graceMs };
+  try {
+    await client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid, resourceVersion } });
+  } catch (error) {
+    // A pod that has changed is looked at again: a merge may have undone its deletion.
+    if (!isNotFound(error) && !isConflict(error)) throw error;
+  }
+}
+
+/** Marks a pod that stays with its lost node, once; without a reason, it no longer does. */
+async function keep({ client, clock }: SharedDeps, pod: Pod, reason: string | undefined): Promise<void> {
+  if (isKept(pod) === (reason !== undefined)) return;
+  const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== 'DisruptionTarget');
+  const kept = {
+    type: 'DisruptionTarget',
+    status: 'True',
+    reason: KEPT,
+    message: `The node is lost; ${reason}: it is kept, and runs on when the node returns`,
+    lastTransitionTime: rfc3339(clock.nowMs()),
+  };
+  const status = { ...pod.status, conditions: reason === undefined ? others : [...others, kept] };
+  try {
+    await client.updateStatus<Pod>(PODS, { ...pod, status });
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+async function evict(deps: SharedDeps, pod: Pod, isGuess: boolean): Promise<void> {
+  const { client, clock } = deps;
+  const { namespace = '', name = '', uid = '' } = pod.metadata;
+  const conditions = pod.status?.conditions ?? [];
+  const others = conditions.filter(({ type }) => type !== 'DisruptionTarget' && type !== PRESUMED_LOST);
+  if (isGuess) others.push(presumedLostCondition(clock.nowMs()));
+  const disrupted = {
+    type: 'DisruptionTarget',
+    status: 'True',
+    reason: 'DeletionByTaintManager',
+    message: 'Taint manager: deleting due to NoExecute taint',
+    lastTransitionTime: rfc3339(clock.nowMs()),
+  };
+  // Once: a deletion may be refused for long, and a write with each try would wake this at once.
+  const isMarked =
+    conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason) &&
+    conditions.some(({ type }) => type === PRESUMED_LOST) === isGuess;
+  try {
+    if (!isMarked) {
+      await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions: [...others, disrupted] } });
+      event(deps, pod, `Marking for deletion Pod ${keyOf(pod)}`);
+    }
+    await client.delete(PODS, namespace, name, { preconditions: { uid } });
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+function event(deps: SharedDeps, pod: Pod, message: string): void {
+  deps.events('taint-eviction-controller').event(pod, 'Normal', 'TaintManagerEviction', message);
+}
+
+/** Right after a merge, the nodes of the other side still have the taint that this side gave them. */
+function hasStaleTaint(deps: SharedDeps, liveness: NodeLiveness, livenessChangedMs: number, node: Node): boolean {
+  if (!isGivenUp(node)) return false;
+  const { name = '' } = node.metadata;
+  if (liveness.isAlive(name) !== true) return deps.majority.includes(name);
+  return deps.clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
+}
