@@ -111,7 +111,7 @@ async function sendSeed(server: Server, seed: Seed, mode: Mode, given?: readonly
       label: labelOf(mutation),
       mutation,
       request,
-      answer: normalize(answer, sent),
+      answer: normalize(answer, sent, server.nowMs()),
       ignore: seed.ignore,
     });
   }
@@ -139,7 +139,12 @@ const scenarioGroups = Object.entries(SCENARIOS).map(([name, scenario]): Group =
       const count = (counts.get(given) ?? 0) + 1;
       counts.set(given, count);
       const label = count === 1 ? given : `${given} #${count}`;
-      exchanges.push({ label, request: { method, url, body }, answer: normalize(answer, json(body ?? '')), ignore });
+      exchanges.push({
+        label,
+        request: { method, url, body },
+        answer: normalize(answer, json(body ?? ''), server.nowMs()),
+        ignore,
+      });
       return answer;
     });
     return exchanges;

@@ -107,6 +107,7 @@ export async function startKubernetes(bin: string, port: number): Promise<Server
   });
   return {
     send: promotingMutatingPolicies(client()),
+    nowMs: () => Date.now(),
     settle: () => sleep(SETTLE_MS),
     async stop() {
       const exits = children.filter(({ exitCode }) => exitCode === null).map((child) => once(child, 'exit'));

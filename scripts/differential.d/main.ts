@@ -1,18 +1,19 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { json } from './documents.js';
 import { GROUPS, type Group } from './groups.js';
+import { compareWithKnown, KNOWN_FILE, readKnown, removeKnown, requestName } from './known.js';
 import { startKubernetes } from './kubernetes-server.js';
 import { openRecording, record, SAMPLE, writeSample } from './recording.js';
 import type { Disagreement } from './replay.js';
-import { summarize } from './summary.js';
+import { describe, summarize } from './summary.js';
 
 const HELP = `Compares skein's API server with the real one. Most requests are invalid on purpose.
 
   scripts/differential record BIN   record the answers of kube-apiserver 1.34; BIN is its folder, with etcd
   scripts/differential replay       send the recorded requests to an API server in this process, and compare
   scripts/differential show FILE    summarize a file that --out wrote
-  scripts/differential sample FILE  rewrite the sample that the tests replay, leaving out the disagreements in FILE
+  scripts/differential sample       rewrite the sample that the tests replay
 
   --recording DIR   where the answers are kept (/var/tmp/differential)
   --only REGEX      only these groups, such as 'create Pod/', 'status ', 'Service/' or 'scenario cel'
@@ -20,9 +21,11 @@ const HELP = `Compares skein's API server with the real one. Most requests are i
   --examples N      requests shown for each cause (1)
   --out FILE        write every disagreement with its request, one JSON object a line
   --again FILE      replay only what disagreed, with one of these ranks, in a file that --out wrote
+  --prune           remove the entries that agree now from known-disagreements.txt
   --port N          first of three ports for record (41100)
 
-The exit status is 1 if a request of a listed rank disagrees. Intended differences are in scripts/differential.d/intended.ts.`;
+A replay fails on a disagreement of any rank that scripts/differential.d/known-disagreements.txt does not list, and on an
+entry of that list that agrees. Intended differences are in scripts/differential.d/intended.ts.`;
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -33,6 +36,7 @@ const { values: options, positionals } = parseArgs({
     examples: { type: 'string', default: '1' },
     out: { type: 'string' },
     again: { type: 'string' },
+    prune: { type: 'boolean' },
     port: { type: 'string', default: '41100' },
     help: { type: 'boolean', short: 'h' },
   },
@@ -51,8 +55,8 @@ const readDisagreements = (file: string): Disagreement[] =>
 async function replayAll(chosen: readonly Group[], again?: ReadonlySet<string>) {
   const { replay, startReplayServer } = await import('./replay.js');
   const recording = openRecording(options.recording);
-  const server = await startReplayServer();
-  const total = { compared: 0, intended: 0, disagreements: [] as Disagreement[] };
+  const server = await startReplayServer(recording);
+  const total = { compared: 0, intended: 0, disagreements: [] as Disagreement[], replayed: new Set<string>() };
   for (const group of chosen) {
     const all = recording(group.name);
     if (!all) console.error(`${group.name}: not recorded`);
@@ -60,6 +64,7 @@ async function replayAll(chosen: readonly Group[], again?: ReadonlySet<string>) 
     const recorded = all?.filter(({ label }) => isWhole || again.has(`${group.name}: ${label}`));
     if (!recorded?.length) continue;
     const { compared, intended, disagreements } = await replay(server, group, recorded);
+    for (const { label } of recorded) total.replayed.add(requestName(group.name, label));
     total.compared += compared;
     total.intended += intended;
     total.disagreements.push(...disagreements);
@@ -67,6 +72,22 @@ async function replayAll(chosen: readonly Group[], again?: ReadonlySet<string>) 
   await server.stop();
   if (options.out) writeFileSync(options.out, total.disagreements.map((one) => `${json(one)}\n`).join(''));
   return total;
+}
+
+async function replayAndJudge(): Promise<boolean> {
+  const known = readKnown();
+  const again = options.again ? keysOf(readDisagreements(options.again).filter(isListed)) : undefined;
+  const { compared, intended, disagreements, replayed } = await replayAll(groups, again);
+  console.log(summarize(disagreements, options.rank, Number(options.examples)));
+  console.log(`${compared - intended - disagreements.length} of ${compared} agree; ${intended} differ on purpose`);
+  // A whole replay also finds the entries of requests that are no longer sent.
+  const isWhole = !options.only && !again && statSync(options.recording).isDirectory();
+  const { unlisted, outdated } = compareWithKnown(known, disagreements, (request) => isWhole || replayed.has(request));
+  for (const one of unlisted) console.log(`new disagreement of rank ${one.rank}:\n${describe(one)}`);
+  for (const entry of outdated) console.log(`${options.prune ? 'removed' : 'outdated entry'}: ${entry}`);
+  if (options.prune) removeKnown(outdated);
+  console.log(`${unlisted.length} new disagreements, and ${outdated.length} outdated entries in ${KNOWN_FILE}`);
+  return compared > 0 && unlisted.length === 0 && (outdated.length === 0 || options.prune === true);
 }
 
 async function main(command: string | undefined, argument: string | undefined): Promise<boolean> {
@@ -81,17 +102,9 @@ async function main(command: string | undefined, argument: string | undefined): 
     console.log(summarize(disagreements, options.rank, Number(options.examples)));
     return true;
   }
-  if (command === 'replay') {
-    const again = options.again ? keysOf(readDisagreements(options.again).filter(isListed)) : undefined;
-    const { compared, intended, disagreements } = await replayAll(groups, again);
-    console.log(summarize(disagreements, options.rank, Number(options.examples)));
-    console.log(`${compared - intended - disagreements.length} of ${compared} agree; ${intended} differ on purpose`);
-    return compared > 0 && !disagreements.some(isListed);
-  }
-  if (command === 'sample' && argument) {
-    const differing = keysOf(readDisagreements(argument));
-    const agrees = (group: string, label: string) => !differing.has(`${group}: ${label}`);
-    const count = writeSample(SAMPLE.file, GROUPS, openRecording(options.recording), SAMPLE.share, agrees);
+  if (command === 'replay') return replayAndJudge();
+  if (command === 'sample') {
+    const count = writeSample(SAMPLE.file, GROUPS, openRecording(options.recording), SAMPLE.share);
     console.log(`${count} answers in ${SAMPLE.file}`);
     return true;
   }

@@ -5,14 +5,12 @@ import type { Answer } from './server.js';
 const DAY_MS = 86_400_000;
 
 /** What the request itself has (`sent`) stays. */
-const scrub = (text: string, sent: string): string =>
+const scrub = (text: string, sent: string, nowMs: number): string =>
   text
     .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UID')
     .replace(/kube-api-access-\w{5}/g, 'kube-api-access-X')
     .replace(/gen-[a-z0-9]{5}\b/g, 'gen-X')
-    .replace(/20[2-9]\d-\d\d-\d\dT[\d:.]+Z/g, (time) =>
-      Math.abs(Date.parse(time) - Date.now()) < DAY_MS ? 'NOW' : time,
-    )
+    .replace(/20[2-9]\d-\d\d-\d\dT[\d:.]+Z/g, (time) => (Math.abs(Date.parse(time) - nowMs) < DAY_MS ? 'NOW' : time))
     .replace(/0xc[0-9a-f]{9}/g, 'POINTER')
     .replace(/\b10\.(9[6-9]|10\d|11[01])\.\d+\.\d+/g, (ip) => (sent.includes(ip) ? ip : 'IP'))
     .replace(/([nN]odePort":)(3\d{4})/g, (all, key: string, port: string) =>
@@ -49,12 +47,8 @@ function permissionsOf(role: unknown): Doc {
   );
 }
 
-/** The age of a fixed time grows every day, so a recording keeps the year from which it counts. */
-function withoutAge(cell: string): string {
-  const [, years, days = '0'] = /^(\d+)y(?:(\d+)d)?$/.exec(cell) ?? [];
-  if (years === undefined) return /^\d+s$/.test(cell) ? 'AGE' : cell;
-  return `SINCE ${new Date(Date.now() - (Number(years) * 365 + Number(days)) * DAY_MS).getUTCFullYear()}`;
-}
+/** Only the age of a new object is hidden. That of a fixed time is compared, because skein answers on the day of the recording. */
+const withoutAge = (cell: string): string => (/^\d+s$/.test(cell) ? 'AGE' : cell);
 
 function walk(value: unknown, sent: string): void {
   if (!isContainer(value)) return;
@@ -62,9 +56,9 @@ function walk(value: unknown, sent: string): void {
   for (const child of Object.values(value)) walk(child, sent);
 }
 
-/** `sent` is the text of the values that the request chose. */
-export function normalize(answer: Answer, sent: string): Answer {
-  const body: unknown = JSON.parse(scrub(json(answer.body), sent));
+/** `sent` is the text of the values that the request chose, and `nowMs` the time on the server's clock. */
+export function normalize(answer: Answer, sent: string, nowMs: number): Answer {
+  const body: unknown = JSON.parse(scrub(json(answer.body), sent, nowMs));
   for (const row of listAt(body, 'rows').filter(isDoc)) {
     row['cells'] = listAt(row, 'cells').map((cell) => (typeof cell === 'string' ? withoutAge(cell) : cell));
   }

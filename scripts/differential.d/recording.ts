@@ -8,7 +8,10 @@ import { json } from './documents.js';
 import type { Exchange, Group } from './groups.js';
 import { createNamespace, NAMESPACE, type Server } from './server.js';
 
-export type Recorded = Pick<Exchange, 'label' | 'mutation' | 'answer'>;
+export interface Recorded extends Pick<Exchange, 'label' | 'mutation' | 'answer'> {
+  /** The date (UTC) on which a scenario was answered. */
+  readonly day?: string;
+}
 
 /** By the group's name; undefined for a group that was not recorded. */
 export type Recording = (group: string) => readonly Recorded[] | undefined;
@@ -46,7 +49,10 @@ export async function record(server: Server, groups: readonly Group[], folder: s
       const exchanges = await group.send(server);
       // kube-apiserver panics at a few objects, and has no opinion then.
       const answered = exchanges.filter(({ answer }) => answer.code !== 0);
-      const recorded = answered.map(({ label, mutation, answer }) => ({ label, mutation, answer }));
+      const day = new Date(server.nowMs()).toISOString().slice(0, 10);
+      const recorded = answered.map(({ label, mutation, answer }): Recorded =>
+        mutation ? { label, mutation, answer } : { label, answer, day },
+      );
       write(fileOf(folder, group.name), recorded, 4);
       const [first] = answered;
       const isRefused = first?.mutation && first.answer.code >= 300;
@@ -61,18 +67,12 @@ export async function record(server: Server, groups: readonly Group[], folder: s
   return isComplete;
 }
 
-/** Keeps what `isWanted` of all scenarios and of a fixed `share` of the mutations. */
-export function writeSample(
-  file: string,
-  groups: readonly Group[],
-  recording: Recording,
-  share: number,
-  isWanted: (group: string, label: string) => boolean,
-): number {
+/** Keeps all scenarios and a fixed `share` of the mutations, whether or not skein agrees with them. */
+export function writeSample(file: string, groups: readonly Group[], recording: Recording, share: number): number {
   const chance = (text: string) => createHash('sha256').update(text).digest().readUInt32BE() / 2 ** 32;
   const entries = groups.map(({ name }) => {
     const chosen = (recording(name) ?? []).filter(
-      ({ label, mutation }, i) => (!mutation || i === 0 || chance(name + label) < share) && isWanted(name, label),
+      ({ label, mutation }, i) => !mutation || i === 0 || chance(name + label) < share,
     );
     return [name, chosen] as const;
   });

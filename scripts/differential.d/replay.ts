@@ -2,7 +2,7 @@
 import { json } from './documents.js';
 import type { Exchange, Group } from './groups.js';
 import { INTENDED, type Intended } from './intended.js';
-import type { Recorded } from './recording.js';
+import type { Recorded, Recording } from './recording.js';
 import { createNamespace, NAMESPACE, type Answer, type Server } from './server.js';
 import { startSkein } from './skein-server.js';
 import { isAccepted, judge, messageOf, type Verdict } from './verdict.js';
@@ -21,8 +21,10 @@ export interface Outcome {
   readonly disagreements: readonly Disagreement[];
 }
 
-export async function startReplayServer(): Promise<Server> {
-  const server = await startSkein();
+/** Tables show ages, so the server's clock is set to the start of the day on which they were recorded. */
+export async function startReplayServer(recording: Recording): Promise<Server> {
+  const day = recording('scenario tables')?.[0]?.day;
+  const server = await startSkein(day === undefined ? Date.now() : Date.parse(day));
   await createNamespace(server, NAMESPACE);
   return server;
 }

@@ -16,6 +16,8 @@ export type Send = (method: string, url: string, body?: unknown, headers?: Heade
 
 export interface Server {
   readonly send: Send;
+  /** The time on the server's clock. */
+  nowMs(): number;
   /** Resolves when the server's admission plugins and built-in controllers have seen the last write. */
   settle(): Promise<void>;
   stop(): Promise<void>;

@@ -2,13 +2,20 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
 import { NAMESPACES, SERVICES } from '../../src/api/resource.js';
+import { systemClock } from '../../src/base/clock.js';
 import { PRIORITYCLASSES, SYSTEM_PRIORITY_CLASSES } from '../../src/control/controllers/bootstrap/priority-classes.js';
 import * as policy from '../../src/control/controllers/bootstrappolicy/policy.js';
 import { startCluster } from '../../test/integration/apiserver/cluster.js';
 import { connect, type Server } from './server.js';
 
-export async function startSkein(): Promise<Server> {
-  const cluster = await startCluster({ dialer: { request: () => assert.fail('there are no nodes') } });
+/** Its clock starts at `startMs`. */
+export async function startSkein(startMs: number): Promise<Server> {
+  const shiftMs = startMs - systemClock.nowMs();
+  const nowMs = () => systemClock.nowMs() + shiftMs;
+  const cluster = await startCluster({
+    clock: { ...systemClock, nowMs },
+    dialer: { request: () => assert.fail('there are no nodes') },
+  });
   for (const priorityClass of SYSTEM_PRIORITY_CLASSES) await cluster.client.create(PRIORITYCLASSES, priorityClass);
   await cluster.client.create(NAMESPACES, { metadata: { name: 'kube-public' } });
   for (const [resource, objects] of [
@@ -24,5 +31,10 @@ export async function startSkein(): Promise<Server> {
     spec: { clusterIP: '10.96.0.1', ports: [{ port: 443 }] },
   };
   await cluster.client.create(SERVICES, kubernetes);
-  return { send: connect(cluster.server.address.port), settle: () => Promise.resolve(), stop: () => cluster.stop() };
+  return {
+    send: connect(cluster.server.address.port),
+    nowMs,
+    settle: () => Promise.resolve(),
+    stop: () => cluster.stop(),
+  };
 }

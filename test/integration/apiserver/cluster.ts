@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemClock } from '../../../src/base/clock.js';
+import { systemClock, type Clock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -99,6 +99,7 @@ export interface TestCluster {
 
 export async function startCluster(
   options: {
+    readonly clock?: Clock;
     readonly anonymous?: boolean;
     readonly tls?: boolean;
     readonly kubelets?: KubeletReader;
@@ -112,11 +113,12 @@ export async function startCluster(
     readonly seats?: number;
   } = {},
 ): Promise<TestCluster> {
+  const { clock = systemClock } = options;
   const registry = KindRegistry.load();
   const writes = createWritePipeline({ registry, random: systemRandom });
-  const store = new MemoryStore({ clock: systemClock, executor: writes.executor });
+  const store = new MemoryStore({ clock, executor: writes.executor });
   const pipeline = createApiPipeline({
-    clock: systemClock,
+    clock,
     random: systemRandom,
     log: silentLogger,
     metrics: noMetrics,
@@ -127,19 +129,19 @@ export async function startCluster(
   });
   const { client, reads, followers, aggregation, frontProxy } = pipeline;
   await followers.start();
-  const ca = options.tls ? await ClusterCa.create({ clock: systemClock, random: systemRandom }, 'test') : undefined;
+  const ca = options.tls ? await ClusterCa.create({ clock, random: systemRandom }, 'test') : undefined;
   const serving = await ca?.issueServing({ nodeName: 'test', addresses: [] });
   const admin = await ca?.issueClient(ADMIN);
   const { kubelets } = options;
   if (kubelets) registerMetricsKinds(registry);
-  const sampler = kubelets && new UsageSampler({ clock: systemClock, kubelets });
-  const resourceMetrics = sampler && new ResourceMetrics({ reads, clock: systemClock, sampler });
+  const sampler = kubelets && new UsageSampler({ clock, kubelets });
+  const resourceMetrics = sampler && new ResourceMetrics({ reads, clock, sampler });
   const extension = typeof options.extension === 'function' ? options.extension(pipeline) : options.extension;
   const server = new ApiServer(
     {
       ...pipeline.server,
       ...(extension ? { extension } : {}),
-      ...(options.seats ? { fairness: new Fairness(systemClock, { ...DEFAULT_FAIRNESS, seats: options.seats }) } : {}),
+      ...(options.seats ? { fairness: new Fairness(clock, { ...DEFAULT_FAIRNESS, seats: options.seats }) } : {}),
       ...(options.spawnFront ? { spawnFront: options.spawnFront } : {}),
       ...(options.dialer
         ? { nodes: new NodeProxy({ store, reads, random: systemRandom, dialer: options.dialer }) }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { GROUPS } from '../../../scripts/differential.d/groups.js';
+import { compareWithKnown, readKnown, requestName } from '../../../scripts/differential.d/known.js';
 import { openRecording, SAMPLE } from '../../../scripts/differential.d/recording.js';
 import { replay, startReplayServer } from '../../../scripts/differential.d/replay.js';
 import type { Server } from '../../../scripts/differential.d/server.js';
@@ -9,8 +10,9 @@ import type { Server } from '../../../scripts/differential.d/server.js';
 describe('the answers of kube-apiserver', function () {
   this.timeout(120_000);
   const recording = openRecording(SAMPLE.file);
+  const known = readKnown();
   let server: Server;
-  before(async () => (server = await startReplayServer()));
+  before(async () => (server = await startReplayServer(recording)));
   after(() => server.stop());
 
   it('are recorded for every manifest in test/fixtures/api', () => {
@@ -25,8 +27,11 @@ describe('the answers of kube-apiserver', function () {
   for (const group of GROUPS) {
     const recorded = recording(group.name);
     if (!recorded?.length) continue;
-    it(`are skein's too: ${group.name}`, async () => {
-      assert.deepEqual((await replay(server, group, recorded)).disagreements, []);
+    it(`are skein's too, apart from the known disagreements: ${group.name}`, async () => {
+      const { disagreements } = await replay(server, group, recorded);
+      const replayed = new Set(recorded.map(({ label }) => requestName(group.name, label)));
+      const changes = compareWithKnown(known, disagreements, (request) => replayed.has(request));
+      assert.deepEqual(changes, { unlisted: [], outdated: [] });
     });
   }
 });
