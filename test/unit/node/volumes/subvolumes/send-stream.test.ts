@@ -24,6 +24,14 @@ const within = (...commands: Buffer[]) => streamOf(command(SUBVOL, { [PATH]: 'da
 const check = (bytes: Buffer, pins?: Pins) =>
   buffer(Readable.from([...bytes].map((byte) => Buffer.of(byte))).pipe(checkedStream('data@1.1', pins)));
 
+describe('a command of a send stream', () => {
+  it('is sealed with the checksum that btrfs computes', () => {
+    const end = command(END);
+    sealCommand(end);
+    assert.equal(end.toString('hex'), '000000001500506cc99d');
+  });
+});
+
 describe('a send stream from a worker', () => {
   it('passes unchanged, with symbolic links to anywhere', async () => {
     const bytes = within(command(MKFILE, { [PATH]: 'a/b' }), command(SYMLINK, { [PATH]: 'l', [PATH_LINK]: '/etc' }));
