@@ -124,12 +124,12 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
   /** Tells each ready node whose share has changed which claims' snapshots it is to keep. Never rejects. */
   private async sweep(namespace: string, keepers: ReadonlyMap<string, readonly string[]>): Promise<void> {
     const { client, nodes, log } = this.deps;
-    const told = this.swept.get(namespace) ?? new Map<string, string>();
-    this.swept.set(namespace, told);
+    const sentClaims = this.swept.get(namespace) ?? new Map<string, string>();
+    this.swept.set(namespace, sentClaims);
     const tell = async ({ metadata: { name = '' } }: Node) => {
       const claims = [...keepers].flatMap(([claim, names]) => (names.includes(name) ? claim : [])).sort();
-      if (told.get(name) === claims.join()) return;
-      told.set(name, claims.join());
+      if (sentClaims.get(name) === claims.join()) return;
+      sentClaims.set(name, claims.join());
       await nodes(name, AbortSignal.timeout(SWEEP_TIMEOUT_MS)).retain({ namespace, claims });
     };
     const warn = (error: unknown) => log.warn('failed to delete unused copies', { namespace, error: errorText(error) });

@@ -50,7 +50,7 @@ const RESYNC_MS = 60_000;
 const PORT_RETRY_MS = 5_000;
 const MAX_EVENTS_PER_OBJECT = 10;
 /** Objects that are told that this node has no usable HAProxy. */
-const MAX_TOLD_OBJECTS = 100;
+const MAX_WARNED_OWNERS = 100;
 const MAX_MESSAGE_LENGTH = 1000;
 
 export class IngressProxy implements Running {
@@ -61,7 +61,7 @@ export class IngressProxy implements Running {
   private readonly applier: Applier;
   private readonly work: SharedWork;
   private reported = new Set<string>();
-  private toldUnusable = new Set<string>();
+  private warnedOwners = new Set<string>();
   /** True until the first sync has shown otherwise: an earlier agent may have left HAProxy running. */
   private active = true;
 
@@ -130,13 +130,13 @@ export class IngressProxy implements Running {
       await this.haproxy.hasLua();
     } catch (error) {
       if (!(error instanceof UnusableHaproxyError)) throw error;
-      const owners = ownersOf(wanted).slice(-MAX_TOLD_OBJECTS);
+      const owners = ownersOf(wanted).slice(-MAX_WARNED_OWNERS);
       const message = `node ${this.options.nodeName} does not serve it: ${error.message}`.slice(0, MAX_MESSAGE_LENGTH);
-      for (const owner of owners.filter((one) => !this.toldUnusable.has(one))) {
+      for (const owner of owners.filter((one) => !this.warnedOwners.has(one))) {
         const object = this.sources.objectOf(owner);
         if (object) this.deps.event(object, 'ProxyUnavailable', message);
       }
-      this.toldUnusable = new Set(owners);
+      this.warnedOwners = new Set(owners);
       throw error;
     }
   }

@@ -111,7 +111,7 @@ export class NodeNetwork implements Service, PathView {
   private identity: Identity | undefined;
   private mtu: number | undefined;
   private hasIpv6 = false;
-  private told6: string | undefined;
+  private reportedAddress6: string | undefined;
   /** Of this run, by sandbox. */
   private readonly attached = new Map<string, { readonly pid: number; readonly addresses: readonly string[] }>();
   private readonly problems: ProblemReporter;
@@ -313,9 +313,9 @@ export class NodeNetwork implements Service, PathView {
     this.mtu = outcome.podMtu;
     this.hasIpv6 = outcome.hasIpv6;
     const cidr = parseCidr(identity.podCIDR);
-    const had6 = this.told6;
-    this.told6 = this.address6;
-    if (cidr && (!wasReady || this.told6 !== had6)) this.deps.onReady?.(formatIp(gatewayOf(cidr)));
+    const had6 = this.reportedAddress6;
+    this.reportedAddress6 = this.address6;
+    if (cidr && (!wasReady || this.reportedAddress6 !== had6)) this.deps.onReady?.(formatIp(gatewayOf(cidr)));
     this.reportUnrouted(new Map([...invalid, ...outcome.unrouted]));
     return outcome.changed;
   }

@@ -61,11 +61,11 @@ export async function runWorkerOn(
     for (let isFirst = true; ending === undefined; isFirst = false) {
       if (!isFirst) await running.pop()?.stop();
       const hasIngress = wantsIngress();
-      const told = hasIngress ? [] : [once(events, 'ingress').then(() => undefined)];
+      const ingressEnabled = hasIngress ? [] : [once(events, 'ingress').then(() => undefined)];
       await start(await machine.createNode(hasIngress));
       if (isFirst) log.info('ready', { worker: nodeName, cluster: clusterId });
       if (isFirst) onReady?.();
-      ending = await Promise.race([ended.promise, ...told]);
+      ending = await Promise.race([ended.promise, ...ingressEnabled]);
     }
   } finally {
     await waitAtMost(clock, ANSWER_MS, admin.answered());

@@ -68,7 +68,7 @@ export class FeedHub implements Service {
   private readonly shared: SharedObjects;
   private readonly observer: ResourceObserver;
   private isSharedDue = false;
-  private toldInfo = '';
+  private sentInfo = '';
   private cancelFlush: Cancel | undefined;
   private cancelGather: Cancel | undefined;
   private cancelBeat: Cancel | undefined;
@@ -179,8 +179,8 @@ export class FeedHub implements Service {
   private beat(): void {
     if (this.sessions.size === 0) return;
     const info = lineOf({ type: 'info', ...this.deps.info() });
-    this.broadcast(info === this.toldInfo ? BEAT : [Buffer.from(info)]);
-    this.toldInfo = info;
+    this.broadcast(info === this.sentInfo ? BEAT : [Buffer.from(info)]);
+    this.sentInfo = info;
   }
 
   private broadcast(pieces: readonly Buffer[]): void {

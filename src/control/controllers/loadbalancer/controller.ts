@@ -149,7 +149,7 @@ function readyNodes(slices: readonly EndpointSlice[], wanted: ReadonlySet<string
 function assignmentWriter(deps: SharedDeps, retry: () => void) {
   const { client } = deps;
   const events = deps.events('service-controller');
-  const told = new Map<string, string>();
+  const lastWarnings = new Map<string, string>();
 
   async function putMap(name: string, present: ConfigMap | undefined, data: Record<string, string>): Promise<void> {
     if (isDeepStrictEqual(present?.data ?? {}, data)) return;
@@ -183,11 +183,11 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
   /** Once for each text. */
   function say(object: Service | ConfigMap, reason: string, problem: string): void {
     const key = object.metadata.uid ?? '';
-    if (problem === '') told.delete(key);
-    if (problem === '' || told.get(key) === problem) return;
-    told.set(key, problem);
+    if (problem === '') lastWarnings.delete(key);
+    if (problem === '' || lastWarnings.get(key) === problem) return;
+    lastWarnings.set(key, problem);
     events.event(object, 'Warning', reason, problem);
   }
 
-  return { putMap, putStatus, say, forget: ({ metadata }: Service) => told.delete(metadata.uid ?? '') };
+  return { putMap, putStatus, say, forget: ({ metadata }: Service) => lastWarnings.delete(metadata.uid ?? '') };
 }

@@ -80,7 +80,7 @@ class ReplicaSetReconciler {
   private readonly expectations: Expectations;
   private readonly rejected: RejectedPods;
   /** When progress was last told, for a ReplicaSet whose pods become ready. */
-  private readonly toldMs = new Map<string, number>();
+  private readonly reportedMs = new Map<string, number>();
 
   constructor(
     private readonly deps: SharedDeps,
@@ -154,7 +154,7 @@ class ReplicaSetReconciler {
     const replicaSet = this.replicaSets.get(namespace, name);
     if (!replicaSet) {
       this.expectations.forget(key);
-      this.toldMs.delete(key);
+      this.reportedMs.delete(key);
       this.rejected.forget(key);
       return;
     }
@@ -210,9 +210,9 @@ class ReplicaSetReconciler {
     const isRollout = this.siblingsOf(replicaSet).some(
       (other) => other.metadata.uid !== replicaSet.metadata.uid && other.spec?.replicas !== 0,
     );
-    const waitMs = (this.toldMs.get(key) ?? -Infinity) + (isRollout ? ROLLOUT_PROGRESS_MS : PROGRESS_MS) - nowMs;
+    const waitMs = (this.reportedMs.get(key) ?? -Infinity) + (isRollout ? ROLLOUT_PROGRESS_MS : PROGRESS_MS) - nowMs;
     if (waitMs > 0) return waitMs;
-    this.toldMs.set(key, nowMs);
+    this.reportedMs.set(key, nowMs);
     return 0;
   }
 

@@ -45,7 +45,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
   const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
   const nodes = deps.informers.of<Node>(NODES);
   const events = deps.events('certificate-controller');
-  const told = new Set<string>();
+  const warned = new Set<string>();
   let known: ReadonlySet<string> = new Set();
   const windows = renewalWindows(deps, options);
   const order = certificateOrders(deps, options);
@@ -61,14 +61,14 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     known = new Set(certificates.keys());
     windows.retain(known);
     for (const key of known) controller.queue.add(key);
-    for (const { object, message } of problems) tellOnce(object, message);
-    for (const { object, message } of providers().problems) tellOnce(object, message, 'InvalidDnsProvider');
+    for (const { object, message } of problems) warnOnce(object, message);
+    for (const { object, message } of providers().problems) warnOnce(object, message, 'InvalidDnsProvider');
   };
   const providers = () => readProviders(secrets.list(ACME_NAMESPACE));
-  const tellOnce = (object: KubeObject, message: string, reason = 'CertificateNotIssued') => {
+  const warnOnce = (object: KubeObject, message: string, reason = 'CertificateNotIssued') => {
     const text = `${object.metadata.uid} ${message}`;
-    if (!told.has(text)) events.event(object, 'Warning', reason, message);
-    told.add(text);
+    if (!warned.has(text)) events.event(object, 'Warning', reason, message);
+    warned.add(text);
   };
   const wakeOne = (secret: Secret) => {
     if (isProviderSecret(secret)) wakeAll();
@@ -88,7 +88,7 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     try {
       return readSettings(maps.get(ACME_NAMESPACE, ACME_NAME), secrets.get(ACME_NAMESPACE, ACME_NAME));
     } catch (error) {
-      for (const owner of certificate.owners) tellOnce(owner, errorText(error));
+      for (const owner of certificate.owners) warnOnce(owner, errorText(error));
       return undefined;
     }
   }
