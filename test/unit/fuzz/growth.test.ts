@@ -72,6 +72,8 @@ describe('the cost of an object at ten times its size', function () {
       const names = times(size, (i) => `name-${i}`);
       return () => names.filter((name) => names.some((other) => `${other}/` === name));
     };
-    assert.match((await excessGrowth(250, quadratic)) ?? '', /at ten times the size/);
+    // Compiling would add to the small run, and so raise the bound for the large one.
+    quadratic(2_000)();
+    assert.match((await excessGrowth(600, quadratic)) ?? '', /at ten times the size/);
   });
 });
