@@ -91,6 +91,24 @@ describe('the behaviour of Compose projects on two hosts', function () {
     await project.must('down');
   });
 
+  it("follows a moved tag, and waits for the image's health check", async () => {
+    name = 'tags';
+    await cluster.kubectlMust(1, ['create', 'namespace', name]);
+    await write({ tool: { ...common, image: 'skein.internal/tags/tool:latest', pull_policy: 'always', expose: [80] } });
+    const env = { DOCKER_HOST: cluster.lab.dockerHost(1) };
+    for (const version of ['1', '2']) {
+      const input = `FROM busybox:skein\nENV VERSION=${version}\nHEALTHCHECK CMD touch /checked\n`;
+      await must('docker', ['build', '-t', 'tool:latest', '-'], { env, input });
+      const push = cluster
+        .agent(1)
+        .skein('image', 'push', 'tool:latest', '-n', name, '--kubeconfig', cluster.kubeconfig);
+      await must(push.program, push.args, { env: { ...push.env, ...env } });
+      await up();
+      assert.equal(await inside('tool', 'ls /checked; echo $VERSION'), `/checked\n${version}\n`);
+    }
+    assert.match((await up()).stdout, /^No changes\.$/m);
+  });
+
   it('serves ports, shares networks, and applies process settings', async () => {
     name = 'ports';
     const serve = `mkdir -p /www/cgi-bin; printf '#!/bin/sh\\necho; echo $$REMOTE_ADDR' >/www/cgi-bin/me; chmod +x /www/cgi-bin/me; exec httpd -f -p 80 -h /www`;
