@@ -3,29 +3,50 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { runDataHistory } from '../../test/simulation/data/history.js';
-import { mutated, MUTATIONS, type Mutation } from '../../test/simulation/data/mutations.js';
+import { runDataHistory, runWorkerHistory } from '../../test/simulation/data/history.js';
+import {
+  mutated,
+  MUTATIONS,
+  type ByHistory,
+  type ByTest,
+  type Mutation,
+} from '../../test/simulation/data/mutations.js';
 
-const COPIED = ['src', 'native', 'test/simulation', 'scripts/mutations.d', 'package.json', 'tsconfig.json'];
+const COPIED = ['src', 'native', 'test', 'scripts/mutations.d', 'package.json', 'tsconfig.json', '.mocharc.json'];
 
-async function isFound(copy: string, name: string, mutation: Mutation): Promise<boolean> {
-  const source = readFileSync(mutation.file, 'utf8');
-  writeFileSync(join(copy, mutation.file), mutated(source, mutation));
-  const search = spawnSync(process.execPath, ['--import', 'tsx', 'scripts/mutations.d/search.ts', name], {
-    cwd: copy,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  writeFileSync(join(copy, mutation.file), source);
-  if (search.status !== 0) {
-    console.log(`FAILED  ${name}: no history noticed`);
-    return false;
-  }
+interface Verdict {
+  readonly isFound: boolean;
+  readonly text: string;
+}
+
+const node = (cwd: string, ...args: string[]) =>
+  spawnSync(process.execPath, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] });
+
+async function byHistory(copy: string, name: string, foundBy: ByHistory): Promise<Verdict> {
+  const search = node(copy, '--import', 'tsx', 'scripts/mutations.d/search.ts', name);
+  if (search.status !== 0) return { isFound: false, text: 'no history noticed' };
   const { seed, problem } = JSON.parse(search.stdout) as { seed: number; problem: string };
-  const [other] = (await runDataHistory(seed)).problems;
-  if (other === undefined) console.log(`ok      ${name}: SEED=${seed}: ${problem}`);
-  else console.log(`FAILED  ${name}: SEED=${seed} fails with the safeguard too: ${other}`);
-  return other === undefined;
+  const [other] = (await (foundBy.hasWorkers ? runWorkerHistory : runDataHistory)(seed)).problems;
+  const replay = `SEED=${foundBy.hasWorkers ? 'w' : ''}${seed}`;
+  if (other !== undefined) return { isFound: false, text: `${replay} fails with the safeguard too: ${other}` };
+  const advice = seed === foundBy.seed ? '' : ' (record this seed in mutations.ts)';
+  return { isFound: true, text: `${replay}${advice}: ${problem}` };
+}
+
+/** The test itself passes in CI, so it is run only without the safeguard. */
+function byTest(copy: string, { test, title }: ByTest): Verdict {
+  const { stdout } = node(copy, 'node_modules/.bin/mocha', '--no-color', '--fgrep', title, test);
+  const isFound = /^ {2}1 failing$/m.test(stdout) && stdout.includes('AssertionError');
+  return { isFound, text: `${test}: "${title}" ${isFound ? 'fails' : 'does not notice'}` };
+}
+
+async function judge(copy: string, name: string, mutation: Mutation): Promise<Verdict> {
+  const { file, foundBy } = mutation;
+  const source = readFileSync(file, 'utf8');
+  writeFileSync(join(copy, file), mutated(source, mutation));
+  const verdict = 'seed' in foundBy ? await byHistory(copy, name, foundBy) : byTest(copy, foundBy);
+  writeFileSync(join(copy, file), source);
+  return verdict;
 }
 
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(MUTATIONS);
@@ -35,8 +56,11 @@ try {
   symlinkSync(resolve('node_modules'), join(copy, 'node_modules'));
   for (const name of names) {
     const mutation = MUTATIONS[name];
-    if (!mutation) console.log(`FAILED  ${name}: the names are ${Object.keys(MUTATIONS).join(', ')}`);
-    if (!mutation || !(await isFound(copy, name, mutation))) process.exitCode = 1;
+    const { isFound, text } = mutation
+      ? await judge(copy, name, mutation)
+      : { isFound: false, text: `the names are ${Object.keys(MUTATIONS).join(', ')}` };
+    console.log(`${isFound ? 'ok    ' : 'FAILED'}  ${name}: ${text}`);
+    if (!isFound) process.exitCode = 1;
   }
 } finally {
   rmSync(copy, { recursive: true, force: true });

@@ -1,10 +1,24 @@
 /** Safeguards that `scripts/mutations` removes, one at a time, to show that the data histories notice. */
+
+/** A problem that some history must report. */
+export interface ByHistory {
+  /** The search starts here. Changes to the agents or the generator can make it take a later seed. */
+  readonly seed: number;
+  readonly hasWorkers?: boolean;
+  readonly problem: RegExp;
+}
+
+/** A test that must fail, for a fault that would hang a history or that few histories reach. */
+export interface ByTest {
+  readonly test: string;
+  readonly title: string;
+}
+
 export interface Mutation {
   readonly file: string;
   /** Each text must occur exactly once in the file. */
   readonly edits: readonly (readonly [text: string, replacement: string])[];
-  /** A problem that some history must then report. */
-  readonly expected: RegExp;
+  readonly foundBy: ByHistory | ByTest;
 }
 
 export const MUTATIONS: Readonly<Record<string, Mutation>> = {
@@ -12,7 +26,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
   'forgotten-deletions': {
     file: 'src/store/crdt/incarnations.ts',
     edits: [['  if (forgotten) {', '  if (forgotten) return plain();\n  if (forgotten) {']],
-    expected: /^claim: .* it is gone/,
+    foundBy: { seed: 1, problem: /^claim: .* it is gone/ },
   },
   /** A claim that was created on both sides of a partition is merged field by field. */
   'mixed-incarnations': {
@@ -23,7 +37,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
         "  if (rule.holdsData) return plain();\n  if (rule.createdTwice === 'whole'",
       ],
     ],
-    expected: /^(claim|reclaimed): /,
+    foundBy: { seed: 2, problem: /^(claim|reclaimed): / },
   },
   /** The controllers of a minority act on their guesses. */
   'minority-destroys': {
@@ -32,19 +46,37 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
       ['  held(): boolean {', '  held(): boolean {\n    return true;'],
       ['  confirm(): Promise<boolean> {', '  confirm(): Promise<boolean> {\n    return Promise.resolve(true);'],
     ],
-    expected: /^job: |^reclaimed: .*scratch-data.* nobody deleted/,
+    foundBy: { seed: 27, problem: /^job: |^reclaimed: .*scratch-data.* nobody deleted/ },
   },
   /** Both sides of a partition may write a leader lock. */
   'unknown-locks': {
     file: 'src/cluster/partitions.ts',
     edits: [['isLeaderLock(name, object)', 'false']],
-    expected: /^lock: /,
+    foundBy: { seed: 18, problem: /^lock: / },
   },
   /** Deleted data does not wait in the trash. */
   'no-trash-time': {
     file: 'src/node/volumes/trash/purge-plan.ts',
     edits: [['agedMs >= retentionMs', 'agedMs >= 0']],
-    expected: /^erased: /,
+    foundBy: { seed: 19, problem: /^erased: / },
+  },
+  /** The side that leads a merge keeps its evictions, although it had no majority. */
+  'leading-evictions': {
+    file: 'src/store/replication/homes.ts',
+    edits: [['&& this.own.isInDoubt()', '&& false']],
+    foundBy: { seed: 18, problem: /^reclaimed: .*cache-.* nobody deleted/ },
+  },
+  /** A peer that was cut off keeps its evictions from a worker that the others still heard. */
+  'worker-evictions': {
+    file: 'src/cluster/kind-policies.ts',
+    edits: [['    contactWith,\n', '']],
+    foundBy: { test: 'test/simulation/whole-workers.test.ts', title: 'keeps its pod and its ephemeral volume' },
+  },
+  /** A scheduler that has lost its role tries to write a claim for ever, and blocks its agent. */
+  'endless-node-selection': {
+    file: 'src/control/scheduler/volumes/volume-binder.ts',
+    edits: [[' || tries === SELECT_TRIES', '']],
+    foundBy: { test: 'test/unit/control/scheduler/volumes.test.ts', title: 'while every write of a claim conflicts' },
   },
 };
 
