@@ -5,11 +5,12 @@ import type { PeerInfo } from '../p2p/transport.js';
 import type { Formats } from '../store/formats.js';
 import { pack, unpack } from '../store/log-entry.js';
 
-export const admissionOf = (gate: PeerAllowlist): Admission => ({
+export const admissionOf = (gate: PeerAllowlist, distrusts?: (peer: string) => boolean): Admission => ({
   hello: (self) => pack({ ...self, ...gate.own }),
   admit(_, hello) {
     const { level, ...peer } = unpack(hello) as PeerInfo & Formats;
-    const reason = gate.refusal({ formats: peer.formats, level }) ?? gate.denied(peer);
+    const distrust = distrusts?.(peer.id) ? 'its certificate is of an unknown CA' : undefined;
+    const reason = distrust ?? gate.refusal({ formats: peer.formats, level }) ?? gate.denied(peer);
     return reason === undefined ? { ok: true, peer } : { ok: false, name: peer.name, reason };
   },
   denied: (peer) => gate.denied(peer),

@@ -24,7 +24,14 @@ import type { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import { DAY_MS } from '../node/volumes/trash/trash.js';
 import { Membership } from '../p2p/membership.js';
 import type { PeerId } from '../p2p/transport.js';
-import { SimCluster, type ProcessParts, type SimClusterOptions, type SimPeer, type SimProcess } from './sim-cluster.js';
+import {
+  SEAL,
+  SimCluster,
+  type ProcessParts,
+  type SimClusterOptions,
+  type SimPeer,
+  type SimProcess,
+} from './sim-cluster.js';
 import { createSimRotation, FIRST_CA, KeyFiles, SimKeys } from './sim-keys.js';
 import { SimMachine } from './sim-machine.js';
 import { createSimNode, KUBELET_PORT, type Extension } from './sim-node.js';
@@ -76,7 +83,7 @@ function createAgent(
   machine: SimMachine,
   { kubelets, ...surroundings }: Surroundings,
   keys: SimKeys,
-  { settings, extend, rotation: rotates }: WholeClusterOptions,
+  { settings, extend, rotation: rotates, witnesses }: WholeClusterOptions,
 ): SimAgent {
   const { id, clock, random, log, transport, disk, mayFound } = parts;
   const base = { clock, random, log, metrics: noMetrics };
@@ -92,7 +99,15 @@ function createAgent(
   });
   const mesh = { transport, membership, ...surroundings };
   const enrolment = { identity: IDENTITY, founded: mayFound };
-  const store = createStore(base, { ...SETTINGS, ...settings }, enrolment, mesh, registry, disk);
+  const store = createStore(
+    base,
+    { ...SETTINGS, ...settings },
+    enrolment,
+    mesh,
+    registry,
+    disk,
+    witnesses ? SEAL : undefined,
+  );
   const { replica, writes } = store;
   const pipeline = createApiPipeline({ ...base, registry, store: replica, writes, clusterSecret: CLUSTER_SECRET });
   const frontProxy = {
@@ -149,13 +164,16 @@ export class WholeCluster {
     const process = (parts: ProcessParts) => {
       const machine = this.machineOf(parts.id);
       machine.powered = true;
+      // A witness runs only the replica.
+      if (parts.transport.self.witness) return undefined;
       const isDiskFull = () => this.sim.peers.some(({ id, disk }) => id === parts.id && disk.isFull);
       const keys = new SimKeys({ clock: parts.clock, isDiskFull }, this.keysOf(parts.id));
       const agent = createAgent(parts, machine, this.surroundingsOf(parts, cpuOfPods), keys, given);
       this.agents.set(parts.id, agent);
       return agent;
     };
-    this.sim = new SimCluster({ ...options, process: (parts) => instead?.(parts) ?? process(parts) });
+    const distrusts = (self: string, other: string) => !this.keysOf(self).trusted.includes(this.keysOf(other).active);
+    this.sim = new SimCluster({ ...options, distrusts, process: (parts) => instead?.(parts) ?? process(parts) });
     for (const [i, { id }] of this.sim.peers.entries()) {
       this.machines.set(id, new SimMachine(this.sim.clock, i, options.seed * 977 + i));
     }
@@ -168,6 +186,11 @@ export class WholeCluster {
     }
   }
 
+  /** The running peers that serve the API, which witnesses do not. */
+  get serving(): readonly SimPeer[] {
+    return this.sim.up.filter(({ isWitness }) => !isWitness);
+  }
+
   /** The keys on a peer's disk. */
   keysOf(id: string): KeyFiles {
     const files = this.keyFiles.get(id) ?? new KeyFiles();
@@ -177,7 +200,7 @@ export class WholeCluster {
 
   /** The trash of a peer or worker, while its node runs. */
   trashOf(id: string): TrashKeeper | undefined {
-    const peer = this.sim.up.find((one) => one.id === id);
+    const peer = this.serving.find((one) => one.id === id);
     return peer ? this.agentOf(peer).keeper : this.workers.find((one) => one.id === id)?.life?.keeper;
   }
 

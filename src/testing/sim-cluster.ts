@@ -64,6 +64,8 @@ export interface SimClusterOptions {
   readonly clock?: SimClock;
   /** Of these the last are witnesses; none unless told. */
   readonly witnesses?: number;
+  /** Whether a peer refuses the certificate of another when they connect. */
+  readonly distrusts?: (self: string, other: string) => boolean;
   /** How links behave. */
   readonly link?: Partial<LinkOptions>;
   /** Peers that cannot reach each other connect through others; off unless told. */
@@ -85,7 +87,7 @@ export interface SimClusterOptions {
   /** False: peers go on with those that were removed. Breaks a promise, to see that a test notices. */
   readonly keepsGate?: boolean;
   /** What runs on each machine: membership, replica and write path unless told. */
-  readonly process?: (parts: ProcessParts) => SimProcess;
+  readonly process?: (parts: ProcessParts) => SimProcess | undefined;
   /** Gets each peer's log lines with the virtual time and the peer's id. */
   readonly onLog?: (ms: number, peer: string, level: string, message: string, fields?: LogFields) => void;
 }
@@ -148,7 +150,7 @@ function policiesOf(options: SimClusterOptions): KindPolicies {
   };
 }
 
-const SEAL = new WitnessSeal(new Uint8Array(32).fill(7));
+export const SEAL = new WitnessSeal(new Uint8Array(32).fill(7));
 
 /** The replica with the write path of the API, and nothing else. */
 function replicaProcess(parts: ProcessParts, options: SimClusterOptions, own: KindPolicies): SimProcess {
@@ -224,7 +226,10 @@ export class SimPeer {
     const log = cluster.logger(id);
     const gate = new PeerAllowlist(formats);
     const self = { id, name: id, addresses: [], formats, ...(this.isWitness ? { witness: true } : {}) };
-    const transport = cluster.network.transport(self, admissionOf(gate));
+    const transport = cluster.network.transport(
+      self,
+      admissionOf(gate, (other) => cluster.options.distrusts?.(id, other) ?? false),
+    );
     const onRemoved = () => {
       if (this.life !== life) return;
       this.removed = true;

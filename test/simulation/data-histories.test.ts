@@ -12,8 +12,14 @@ const count = Number(process.env['DATA_HISTORIES'] ?? 40);
 const workerCount = Number(process.env['WORKER_HISTORIES'] ?? 6);
 const first = Number(process.env['FIRST'] ?? 1);
 /** The outcomes that a run must reach, each from the number of histories at which it cannot be missing by chance. */
-const COVERAGE = { kept: 20, erased: 20, takeovers: 200, retained: 200 };
-const WORKER_COVERAGE = { 'kept-on-workers': 6, 'erased-on-workers': 40, 'rotations-done': 6, 'rotation-waits': 40 };
+const COVERAGE = { kept: 20, erased: 20, takeovers: 200, retained: 200, 'kept-with-witness': 100 };
+const WORKER_COVERAGE = {
+  'kept-on-workers': 6,
+  'erased-on-workers': 40,
+  'rotations-done': 6,
+  'rotation-waits': 40,
+  'peers-rejoined': 100,
+};
 
 describe('data histories', function () {
   this.timeout(Math.max(600_000, Math.max(count, workerCount) * 30_000));

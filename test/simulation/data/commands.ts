@@ -134,7 +134,7 @@ const deleteNode: Command = async (world, peer) => {
 const removePeer: Command = async (world, peer) => {
   const { ledger, cluster } = world;
   const gone = world.pick(ledger.members.filter((other) => other !== peer));
-  if (!gone || ledger.removed.size > 0) return;
+  if (!gone || ledger.removed.size + ledger.leftOut.size > 0) return;
   world.note(`remove-peer ${gone.id} at ${peer.id}`);
   await cluster.losePower(gone);
   ledger.removed.add(gone);
@@ -162,7 +162,7 @@ const scale: Command = (world, peer, { namespace }) => {
 
 /** A pipeline that applies the manifest wherever it reaches the cluster. */
 export const applyEverywhere: Command = async (world, _peer, project) => {
-  for (const peer of world.cluster.sim.up) await apply(world, peer, project);
+  for (const peer of world.cluster.serving) await apply(world, peer, project);
 };
 
 /** Changes the claims, so that a merge finds them written on this side. */

@@ -79,7 +79,7 @@ const wrongClock: Fault = (world, peer) => {
 
 /** Machines come back while the network stays as it is. */
 const startAll: Fault = async (world) => {
-  for (const peer of world.ledger.members.filter(({ isUp }) => !isUp)) {
+  for (const peer of world.ledger.voters.filter(({ isUp }) => !isUp)) {
     world.note(`start ${peer.id}`);
     peer.disk.free();
     await peer.start();
@@ -105,7 +105,7 @@ export async function repair(world: World): Promise<void> {
  */
 const oldStore: Fault = async (world, peer) => {
   const { cluster, ledger, oldDisks } = world;
-  const isSettled = () => cluster.sim.isSettled(ledger.members);
+  const isSettled = () => cluster.sim.isSettled(ledger.voters);
   const old = oldDisks.get(peer);
   if (!old || ledger.members.length < 3) return;
   await repair(world);

@@ -58,7 +58,11 @@ export async function runDataHistory(
   onLog?: WholeClusterOptions['onLog'],
   extras: Extras = {},
 ): Promise<DataHistory> {
-  const world = await World.boot(seed, PEERS[seededRandom(seed).int(PEERS.length)] ?? 3, onLog, extras);
+  const shapes = seededRandom(seed);
+  const peers = PEERS[shapes.int(PEERS.length)] ?? 3;
+  // In a quarter of the clusters of three, the third is a witness. It can neither serve workers nor rotate keys here.
+  const witnesses = peers === 3 && !extras.workers && shapes.int(4) === 0 ? 1 : 0;
+  const world = await World.boot(seed, peers, onLog, { ...extras, witnesses });
   const rotations = extras.rotation ? new Rotations(world) : undefined;
   const isWorker = (machine: string) => world.cluster.workers.some(({ id }) => id === machine);
   const { cluster, invariants } = world;
@@ -85,6 +89,8 @@ export async function runDataHistory(
       'kept-on-workers': invariants.count('volume', isWorker),
       'erased-on-workers': invariants.count('erased', isWorker),
       'rotations-done': rotations?.finished.size ?? 0,
+      'peers-rejoined': rotations?.rejoined ?? 0,
+      'kept-with-witness': witnesses * invariants.count('volume'),
       'rotation-waits': rotations?.waits ?? 0,
     },
     events: cluster.sim.clock.eventCount,
@@ -115,7 +121,7 @@ async function disturb(world: World, rotations: Rotations | undefined): Promise<
   const commands: Weighted<Command> = [
     ...COMMANDS,
     ...(hasWorkers ? [[3, deleteWorker] as const] : []),
-    ...(rotations ? [[4, rotations.rotate] as const] : []),
+    ...(rotations ? [[4, rotations.rotate] as const, [4, rotations.leaveOut] as const] : []),
   ];
   const [nextFault, nextCommand] = [swarm(world, [...outages, ...OTHER_FAULTS]), swarm(world, commands)];
   const projectIn = (namespace: string): Project => {
@@ -139,7 +145,7 @@ async function disturb(world: World, rotations: Rotations | undefined): Promise<
   const interrupt = async () => {
     if (random.int(3) > 0) return;
     await world.sleep(random.int(2) === 0 ? random.int(100) : random.int(3_000));
-    await swarm(world, OUTAGES)()(world, world.pick(ledger.members) as SimPeer);
+    await swarm(world, OUTAGES)()(world, world.pick(ledger.voters) as SimPeer);
     ledger.update();
   };
   if (hasWorkers) await addWorkers(world);
@@ -150,13 +156,13 @@ async function disturb(world: World, rotations: Rotations | undefined): Promise<
   for (const peer of ledger.members) world.oldDisks.set(peer, peer.disk.contents);
   if (rotations) {
     // An undisturbed rotation takes about three seconds, so the first fault strikes in any of its phases.
-    await type(rotations.rotate, running);
+    await type(random.int(3) === 0 ? rotations.leaveOut : rotations.rotate, running);
     await world.sleep(random.int(3_000));
   }
   const rounds = world.pick([1, 1, 2, 2, 3]) ?? 1;
   for (let round = 1; round <= rounds; round++) {
     const fault = round === 1 ? swarm(world, outages)() : nextFault();
-    await fault(world, world.pick(ledger.members) as SimPeer);
+    await fault(world, world.pick(ledger.voters) as SimPeer);
     ledger.update();
     await world.sleep(random.int(4) === 0 ? random.int(1_000) : 3_000);
     const [change, creation] =
@@ -176,7 +182,7 @@ export async function settle(world: World, rotations?: Rotations): Promise<void>
   const { cluster, ledger, invariants } = world;
   const peer = ledger.members[0] as SimPeer;
   const unsettled = () =>
-    cluster.sim.isSettled(ledger.members)
+    cluster.sim.isSettled(ledger.voters)
       ? [
           ...invariants.unsettled(peer),
           ...(rotations?.unsettled() ?? []),
@@ -184,7 +190,8 @@ export async function settle(world: World, rotations?: Rotations): Promise<void>
         ]
       : ['the peers do not converge'];
   await repair(world);
-  await world.waitFor(() => cluster.sim.isSettled(ledger.members), SETTLE_MS);
+  await rotations?.rejoin();
+  await world.waitFor(() => cluster.sim.isSettled(ledger.voters), SETTLE_MS);
   // A wrong clock can put the end of the grace period days away.
   if (rotations && !(await world.waitFor(() => rotations.unsettled().length === 0, 20_000))) {
     await passDays(world, 6);

@@ -68,8 +68,8 @@ export class Invariants {
     for (const machine of this.cluster.machines.values())
       for (const { uid } of await machine.running()) this.ran.add(uid);
     for (const id of this.cluster.machines.keys()) this.checkDisk(id);
-    for (const peer of this.cluster.sim.up) for (const job of listAt<Job>(peer, JOBS)) this.checkJob(job);
-    for (const peer of this.cluster.sim.up)
+    for (const peer of this.cluster.serving) for (const job of listAt<Job>(peer, JOBS)) this.checkJob(job);
+    for (const peer of this.cluster.serving)
       for (const volume of listAt<PersistentVolume>(peer, PERSISTENTVOLUMES))
         for (const key of nodesOfVolume(volume).map((machine) => `${machine}/${volume.metadata.name}`))
           this.knownTo.set(key, (this.knownTo.get(key) ?? new Set<SimPeer>()).add(peer));

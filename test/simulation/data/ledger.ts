@@ -60,6 +60,8 @@ export class Ledger {
   readonly incarnations = new Map<string, Incarnation>();
   /** Peers that an administrator removed, or tried to. */
   readonly removed = new Set<SimPeer>();
+  /** Peers that an administrator left out of a key rotation, or tried to. */
+  readonly leftOut = new Set<SimPeer>();
   /** By the uid of an object, or by the name of a volume. */
   private readonly deletions = new Map<string, Set<Deletion>>();
   private readonly evictable = new Set<string>();
@@ -69,7 +71,13 @@ export class Ledger {
 
   constructor(private readonly cluster: WholeCluster) {}
 
+  /** The peers with an agent. */
   get members(): readonly SimPeer[] {
+    return this.voters.filter(({ isWitness }) => !isWitness);
+  }
+
+  /** The members and the witness. */
+  get voters(): readonly SimPeer[] {
     return this.cluster.sim.peers.filter((peer) => !this.removed.has(peer));
   }
 
@@ -132,12 +140,13 @@ export class Ledger {
     const nowMs = this.cluster.sim.clock.monotonicMs();
     for (const { id, isUp, server } of this.cluster.workers) {
       const peer = majority?.find((one) => one.id === server);
-      const isAttached = peer && !peer.disk.isFull && this.cluster.sim.network.reaches(id, peer.id);
+      const isAttached =
+        peer && !peer.disk.isFull && !this.leftOut.has(peer) && this.cluster.sim.network.reaches(id, peer.id);
       if (isAttached) this.attachedMs.set(id, nowMs);
       const isOverdue = majority !== undefined && nowMs - (this.attachedMs.get(id) ?? 0) > WORKER_GRACE_MS;
       if (isOverdue || (!isUp && this.attachedMs.has(id))) this.noteAbsence(id, 0);
     }
-    for (const peer of this.cluster.sim.up) {
+    for (const peer of this.cluster.serving) {
       for (const resource of TRACKED) for (const object of listAt(peer, resource)) this.see(peer, resource, object);
       for (const { metadata, spec } of listAt<Pod>(peer, PODS))
         if ((this.absentUntilMs.get(spec?.nodeName ?? '') ?? 0) > nowMs) this.evictable.add(metadata.uid ?? '');
@@ -171,9 +180,9 @@ export class Ledger {
   }
 
   private isMajority(partition: readonly SimPeer[]): boolean {
-    const { members } = this;
-    const isOfMembers = partition.filter((peer) => members.includes(peer)).length * 2 > members.length;
-    return isOfMembers || partition.length * 2 > this.cluster.sim.peers.length;
+    const { voters } = this;
+    const isOfVoters = partition.filter((peer) => voters.includes(peer)).length * 2 > voters.length;
+    return isOfVoters || partition.length * 2 > this.cluster.sim.peers.length;
   }
 
   /** The running peers, grouped by who can reach whom, directly or not. */

@@ -69,7 +69,9 @@ export class LockCandidates {
     private readonly style: LockStyle,
     private readonly onProblem: (text: string) => void,
   ) {
-    this.candidates = cluster.sim.peers.map((peer) => ({ peer, seen: '', seenAtMs: 0, leadsUntilMs: 0 }));
+    this.candidates = cluster.sim.peers
+      .filter(({ isWitness }) => !isWitness)
+      .map((peer) => ({ peer, seen: '', seenAtMs: 0, leadsUntilMs: 0 }));
     for (const [i, candidate] of this.candidates.entries())
       this.compete(candidate, i * 100).catch((error: unknown) => onProblem(`a candidate failed: ${String(error)}`));
   }

@@ -8,6 +8,7 @@ import { workerIdOf } from '../../../src/api/workers/nodes.js';
 import { isRunning, readRotation } from '../../../src/rotation/record.js';
 import type { Life, SimPeer } from '../../../src/testing/sim-cluster.js';
 import type { Command } from './commands.js';
+import { passDays } from './faults.js';
 import { findAt } from './ledger.js';
 import type { World } from './world.js';
 
@@ -21,6 +22,8 @@ export class Rotations {
   readonly finished = new Set<string>();
   /** How often a peer named a machine or a majority that a rotation waited for. */
   waits = 0;
+  /** How many peers joined again after they had missed a rotation. */
+  rejoined = 0;
   private readonly leftOut = new Set<string>();
   private readonly unexplained = new Map<Life, { readonly phase: string; readonly sinceMs: number }>();
 
@@ -46,6 +49,48 @@ export class Rotations {
     });
   };
 
+  /** `skein rotate --without` for a peer that is switched off. It may come back with its old keys at any time. */
+  readonly leaveOut: Command = async (world, peer, project) => {
+    const { ledger, cluster } = world;
+    const absent = world.pick(ledger.members.filter((other) => other !== peer));
+    const canSpareOne = ledger.members.length >= 3 && ledger.removed.size + ledger.leftOut.size === 0;
+    if (!absent || !canSpareOne) return this.rotate(world, peer, project);
+    world.note(`rotate-without ${absent.id} at ${peer.id}`);
+    await cluster.losePower(absent);
+    ledger.leftOut.add(absent);
+    ledger.noteAbsence(absent.id, Infinity);
+    await world.sleep(3_000);
+    await world.ask(peer, async () => {
+      const coordinator = await this.coordinatorOf(peer);
+      const { phase = 'done', peers } = await coordinator.status();
+      const others = phase === 'done' ? { peers: peers.flatMap(({ id }) => (id === absent.id ? [] : [id])) } : {};
+      await coordinator.order(Buffer.from(JSON.stringify({ ...others, without: [absent.id], graceSeconds: 0 })));
+    });
+  };
+
+  /** After the repair: `skein install --join` on the peer that missed a rotation, once that has finished. */
+  async rejoin(): Promise<void> {
+    const { world } = this;
+    const { ledger, cluster } = world;
+    const [absent] = ledger.leftOut;
+    const others = ledger.members.filter((peer) => peer !== absent);
+    const [first] = others;
+    if (!absent || !first) return;
+    const isMissed = () => readRotation(first.replica)?.missed.some(({ id }) => id === absent.id) === true;
+    await world.waitFor(() => isMissed() || cluster.sim.isSettled(ledger.members), 20_000);
+    if (!isMissed()) return;
+    world.note(`rejoin ${absent.id}`);
+    absent.crash();
+    const isDone = () => cluster.sim.isSettled(others) && !isRunning(readRotation(first.replica));
+    // A wrong clock can put the end of the grace period days away.
+    if (!(await world.waitFor(isDone, 20_000))) await passDays(world, 6);
+    if (!(await world.waitFor(isDone, 60_000))) world.problem(`rotation: it does not finish without ${absent.id}`);
+    const rotation = { id: '', stage: 'retired', peers: [] };
+    Object.assign(cluster.keysOf(absent.id), { active: cluster.keysOf(first.id).active, other: undefined, rotation });
+    await absent.start();
+    this.rejoined++;
+  }
+
   /** What must hold once all faults are repaired. */
   unsettled(): string[] {
     const { ledger, cluster } = this.world;
@@ -70,9 +115,10 @@ export class Rotations {
   private checkKeys(): void {
     const { world } = this;
     const { ledger, cluster } = world;
-    for (const peer of ledger.members) {
+    const included = ledger.members.filter((peer) => !ledger.leftOut.has(peer));
+    for (const peer of included) {
       const { trusted } = cluster.keysOf(peer.id);
-      for (const { id } of ledger.members)
+      for (const { id } of included)
         if (!trusted.includes(cluster.keysOf(id).active))
           world.problem(`rotation: ${id} signs with a CA that ${peer.id} does not trust`);
       for (const { id, identity } of cluster.workers) {

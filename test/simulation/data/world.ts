@@ -17,14 +17,14 @@ const SETTINGS = { ingress: false, loadBalancer: false };
 
 export type DiskImage = ReadonlyMap<string, Uint8Array>;
 
-export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation'>;
+export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation' | 'witnesses'>;
 
-/** By the number of peers. Founding a cluster costs more than a whole history, so histories boot from these disks. */
-const founded = new Map<number, Promise<DiskImage[]>>();
+/** By the number of peers and witnesses. Founding a cluster costs more than a whole history, so histories boot from these disks. */
+const founded = new Map<string, Promise<DiskImage[]>>();
 
-async function found(peers: number): Promise<DiskImage[]> {
+async function found(peers: number, witnesses: number): Promise<DiskImage[]> {
   const clock = new SimClock(Date.UTC(2025, 11, 31, 23, 59));
-  const { sim } = new WholeCluster({ seed: 0, peers, clock, settings: SETTINGS });
+  const { sim } = new WholeCluster({ seed: 0, peers, witnesses, clock, settings: SETTINGS });
   await sim.found();
   await clock.run(10_000);
   for (const peer of sim.peers) peer.crash();
@@ -55,8 +55,10 @@ export class World {
     onLog?: WholeClusterOptions['onLog'],
     extras: Extras = {},
   ): Promise<World> {
-    if (!founded.has(peers)) founded.set(peers, found(peers));
-    const disks = (await founded.get(peers)) ?? [];
+    const { witnesses = 0 } = extras;
+    const shape = `${peers} ${witnesses}`;
+    if (!founded.has(shape)) founded.set(shape, found(peers, witnesses));
+    const disks = (await founded.get(shape)) ?? [];
     const world = new World(
       new WholeCluster({ seed, peers, settings: SETTINGS, ...extras, ...(onLog ? { onLog } : {}) }),
     );
