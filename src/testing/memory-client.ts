@@ -152,7 +152,8 @@ export class MemoryClient implements Client {
     }
     while (!options.signal.aborted) {
       if (seen < this.oldest) throw expired(`too old resource version: ${seen} (${this.oldest})`);
-      const change = this.held ? undefined : this.history.find(({ revision }) => revision > seen);
+      // The history has every revision since its first.
+      const change = this.held ? undefined : this.history[Math.max(0, seen + 1 - (this.history[0]?.revision ?? 0))];
       if (!change) {
         await this.changed(options.signal);
         continue;

@@ -23,6 +23,13 @@ interface Event {
   fn: (() => void) | undefined;
 }
 
+interface PeerTimer {
+  readonly fn: () => void;
+  cancel: Cancel;
+}
+
+const NOTHING: Cancel = () => undefined;
+
 export interface RunOptions {
   /** How much virtual time a condition gets before `run` rejects, in milliseconds; 60 000 unless told. */
   readonly limitMs?: number;
@@ -209,16 +216,19 @@ export class PeerClock implements Clock {
   }
 
   timer(ms: number, fn: () => void): Cancel {
-    if (this.halted) return () => undefined;
-    let cancel: Cancel = () => undefined;
-    const fire = () => {
+    if (this.halted) return NOTHING;
+    const timer: PeerTimer = { fn, cancel: NOTHING };
+    this.arm(timer, Math.max(ms, 0) / this.rate);
+    return () => timer.cancel();
+  }
+
+  /** A method and not a local function: tsx sets the name of every such function anew, which was most of a timer's cost. */
+  private arm(timer: PeerTimer, trueMs: number): void {
+    timer.cancel = this.clock.timer(trueMs, () => {
       if (this.halted) return;
-      const waitMs = this.frozenUntilMs - this.clock.monotonicMs();
-      if (waitMs > 0) cancel = this.clock.timer(waitMs, fire);
-      else fn();
-    };
-    cancel = this.clock.timer(Math.max(ms, 0) / this.rate, fire);
-    return () => cancel();
+      if (this.frozenForMs > 0) this.arm(timer, this.frozenForMs);
+      else timer.fn();
+    });
   }
 
   interval(ms: number, fn: () => void): Cancel {
@@ -278,19 +288,20 @@ function repeat(clock: Clock, ms: number, fn: () => void): Cancel {
 }
 
 function sleepOn(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {
+  if (!signal) return new Promise((resolve) => void clock.timer(ms, resolve));
   return new Promise((resolve, reject) => {
-    if (signal?.aborted) {
+    if (signal.aborted) {
       reject(abortReason(signal));
       return;
     }
     const onAbort = () => {
       cancel();
-      reject(abortReason(signal as AbortSignal));
+      reject(abortReason(signal));
     };
     const cancel = clock.timer(ms, () => {
-      signal?.removeEventListener('abort', onAbort);
+      signal.removeEventListener('abort', onAbort);
       resolve();
     });
-    signal?.addEventListener('abort', onAbort, { once: true });
+    signal.addEventListener('abort', onAbort, { once: true });
   });
 }

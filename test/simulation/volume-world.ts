@@ -223,9 +223,10 @@ export class World implements VolumeWorld {
 
   onApiWrite(machine: VolumeMachine, object: unknown): void {
     const lease = object as Lease;
-    this.trace(
-      `  ${machine.label} wrote ${lease.spec?.holderIdentity ?? ''} ${JSON.stringify(lease.metadata.annotations)}`,
-    );
+    if (this.isTraced) {
+      const annotations = JSON.stringify(lease.metadata.annotations);
+      this.trace(`  ${machine.label} wrote ${lease.spec?.holderIdentity ?? ''} ${annotations}`);
+    }
     if (lease.kind !== 'Lease') return;
     const [before, holder] = [this.lastLease, lease.spec?.holderIdentity];
     this.lastLease = lease;
