@@ -56,8 +56,9 @@ function seamProblems(file) {
   return readFileSync(file, 'utf8')
     .split('\n')
     .flatMap((line, i) =>
-      /\b(Date\.now|setTimeout|setInterval|setImmediate|Math\.random|performance\.now)\(|new Date\(\)/.test(line) &&
-      !/^\s*(\*|\/\/)/.test(line)
+      /\b(Date\.now|setTimeout|setInterval|setImmediate|Math\.random|performance\.now|AbortSignal\.timeout)\(|new Date\(\)/.test(
+        line,
+      ) && !/^\s*(\*|\/\/)/.test(line)
         ? [`${file}:${i + 1}: ${line.trim()}`]
         : [],
     );

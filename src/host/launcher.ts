@@ -13,6 +13,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
+import { systemClock } from '../base/clock.js';
 import { systemCommand, withoutLines, type Command, type CommandOptions, type CommandResult } from './command.js';
 import { nativeScript } from './native.js';
 import { ShellWordError, shellWords } from './shell-words.js';
@@ -68,7 +69,6 @@ class Launcher implements Command {
     { timeoutMs = TIMEOUT_MS, signal }: CommandOptions,
   ): Promise<{ readonly answer: string; readonly hasOutput: boolean }> {
     return new Promise((resolve) => {
-      const late = AbortSignal.timeout(timeoutMs);
       const endWith = (name: NodeJS.Signals) => () => {
         const waiting = this.waiting.get(id);
         if (!waiting) return;
@@ -76,12 +76,12 @@ class Launcher implements Command {
         if (waiting.pid > 0) killQuietly(waiting.pid, name);
       };
       const [stop, terminate] = [endWith('SIGKILL'), endWith('SIGTERM')];
-      late.addEventListener('abort', stop, { once: true });
+      const cancel = systemClock.timer(timeoutMs, stop);
       signal?.addEventListener('abort', terminate, { once: true });
       this.waiting.set(id, {
         pid: 0,
         ended: (answer, hasOutput) => {
-          late.removeEventListener('abort', stop);
+          cancel();
           signal?.removeEventListener('abort', terminate);
           this.waiting.delete(id);
           if (this.waiting.size === 0) hold(shell, false);

@@ -4,6 +4,7 @@
  * by its own watchdog.
  */
 import { request } from 'node:https';
+import { withTimeout, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { TlsMaterial } from '../../base/tls.js';
 import { RECORD_NAMESPACE, toConfigMap, type QuarantineRecord } from './record.js';
@@ -23,7 +24,10 @@ const PEERS_ASKED = 2;
 export class PeerNotifier {
   contacts: PeerContacts | undefined;
 
-  constructor(private readonly log: Logger) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly log: Logger,
+  ) {}
 
   /** Resolves when a peer has stored it, or none could. */
   create(record: QuarantineRecord): Promise<void> {
@@ -37,19 +41,22 @@ export class PeerNotifier {
   private async send(method: string, path: string, body: string): Promise<void> {
     const { servers = [], tls } = this.contacts ?? {};
     if (servers.length === 0) return;
-    const attempts = servers.slice(0, PEERS_ASKED).map(
-      (server) =>
-        new Promise<void>((resolve, reject) => {
-          const headers = { 'Content-Type': 'application/json' };
-          const signal = AbortSignal.timeout(TIMEOUT_MS);
-          const options = { ...server, ...tls, method, path, headers, signal, agent: false };
-          const sent = request(options, (response) => {
-            const { statusCode = 500 } = response.on('error', reject).resume();
-            if (statusCode < 300 || statusCode === 404 || statusCode === 409) resolve();
-            else reject(new Error(`${server.host}:${server.port} answered ${statusCode}`));
-          });
-          sent.on('error', reject).end(body);
-        }),
+    const attempts = servers.slice(0, PEERS_ASKED).map((server) =>
+      withTimeout(
+        this.clock,
+        TIMEOUT_MS,
+        (signal) =>
+          new Promise<void>((resolve, reject) => {
+            const headers = { 'Content-Type': 'application/json' };
+            const options = { ...server, ...tls, method, path, headers, signal, agent: false };
+            const sent = request(options, (response) => {
+              const { statusCode = 500 } = response.on('error', reject).resume();
+              if (statusCode < 300 || statusCode === 404 || statusCode === 409) resolve();
+              else reject(new Error(`${server.host}:${server.port} answered ${statusCode}`));
+            });
+            sent.on('error', reject).end(body);
+          }),
+      ),
     );
     try {
       await Promise.any(attempts);

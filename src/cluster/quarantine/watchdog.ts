@@ -55,7 +55,7 @@ export async function runWatched(
 ): Promise<void> {
   const clock = systemClock;
   const files = new PendingRecords(config.dataDir, log);
-  const peers = new PeerNotifier(log);
+  const peers = new PeerNotifier(clock, log);
   const incidents = new IncidentReporter({ clock, random: systemRandom, log, files, peers }, config.name);
   const unexplainedMs: number[] = [];
   let latest: QuarantineRecord | undefined;

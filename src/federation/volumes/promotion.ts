@@ -8,6 +8,7 @@ import { requestOf } from '../../api/storage/claims.js';
 import { VOLUMESNAPSHOTS, type VolumeSnapshot } from '../../api/storage/snapshots.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { StorageClass } from '../../api/types/storage-v1.js';
+import { withTimeout, type Clock } from '../../base/clock.js';
 import type { Client } from '../../client/client.js';
 import { readParameters, volumeFor } from '../../node/volumes/local/provisioner.js';
 import type { DataScope, Pending } from '../protection/data.js';
@@ -39,7 +40,7 @@ export interface Promotion {
 
 /** Makes a PersistentVolume from the copy, reserved for the claim's name. A claim of that name that has another volume is deleted first. */
 export async function promoteCopy(
-  { client, nodes }: { readonly client: Client; readonly nodes: CopyNodes },
+  { client, clock, nodes }: { readonly client: Client; readonly clock: Clock; readonly nodes: CopyNodes },
   { scope: { namespace }, claim, placement: { node }, replaceable }: Promotion,
 ): Promise<Pending> {
   const { name = '' } = claim.metadata;
@@ -51,8 +52,9 @@ export async function promoteCopy(
   const problem = classProblem(claim, storageClass);
   if (problem !== undefined || !storageClass) return problem;
 
-  const store = nodes(node, AbortSignal.timeout(CALL_TIMEOUT_MS));
-  const [copy] = await store.list({ namespace, claim: name });
+  const [copy] = await withTimeout(clock, CALL_TIMEOUT_MS, (late) =>
+    nodes(node, late).list({ namespace, claim: name }),
+  );
   if (!copy) return `node ${node} has lost its copy; delete that Node to go on without it`;
   const volume = `pvc-${hashOf(namespace, name, copy.id).slice(0, 32)}`;
   const present = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name).catch(unlessAbsent);
@@ -66,7 +68,8 @@ export async function promoteCopy(
   await client
     .create<PersistentVolume>(PERSISTENTVOLUMES, { ...made, spec: { ...made.spec, claimRef } })
     .catch(unlessPresent);
-  await store.restore({ namespace, claim: name, volume, bytes: requestOf(claim).value });
+  const target = { namespace, claim: name, volume, bytes: requestOf(claim).value };
+  await withTimeout(clock, CALL_TIMEOUT_MS, (late) => nodes(node, late).restore(target));
   return undefined;
 }
 

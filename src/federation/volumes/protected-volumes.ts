@@ -1,4 +1,5 @@
 /** The volumes' part of `ProtectedData`, for one term of the `controllers` role. */
+import { withTimeout } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { ownValue } from '../../base/own-value.js';
 import { uuid } from '../../base/random.js';
@@ -130,7 +131,7 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
       const claims = [...keepers].flatMap(([claim, names]) => (names.includes(name) ? claim : [])).sort();
       if (sentClaims.get(name) === claims.join()) return;
       sentClaims.set(name, claims.join());
-      await nodes(name, AbortSignal.timeout(SWEEP_TIMEOUT_MS)).retain({ namespace, claims });
+      await withTimeout(this.deps.clock, SWEEP_TIMEOUT_MS, (late) => nodes(name, late).retain({ namespace, claims }));
     };
     const warn = (error: unknown) => log.warn('failed to delete unused copies', { namespace, error: errorText(error) });
     const { items } = await client.list<Node>(NODES, { resourceVersion: '0' }).catch((error: unknown) => {

@@ -1,4 +1,5 @@
 /** Keeps the copies of one namespace's volumes while this cluster is its standby. */
+import { withTimeout } from '../../base/clock.js';
 import { ownValue } from '../../base/own-value.js';
 import { storageClassOf } from '../../api/quota/usage.js';
 import { isReady } from '../../api/readiness.js';
@@ -188,8 +189,8 @@ export class Standby {
     if (!isUp(nodes, node)) return { problem: `its copy is on node ${node}, which is not ready` };
     if (!follower.copy) {
       const askedMs = clock.monotonicMs();
-      const store = this.deps.nodes(node, AbortSignal.timeout(LOOK_TIMEOUT_MS));
-      const [newest] = await store.list({ namespace: this.namespace, claim }).catch(() => []);
+      const list = (late: AbortSignal) => this.deps.nodes(node, late).list({ namespace: this.namespace, claim });
+      const [newest] = await withTimeout(clock, LOOK_TIMEOUT_MS, list).catch(() => []);
       if (newest) follower.copy ??= { id: newest.id, node, epoch, askedMs: askedMs - newest.ageMs, tookMs: 0 };
     }
     const { copy } = follower;

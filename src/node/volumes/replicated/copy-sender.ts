@@ -1,5 +1,5 @@
 /** Brings snapshots to other machines, each as its difference from the newest one that both have. One of a volume at a time goes to a machine. */
-import type { Clock } from '../../../base/clock.js';
+import { withTimeout, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -89,7 +89,8 @@ export class CopySender {
       const sending = { volume, number, target, abort: new AbortController() };
       this.sending.add(sending);
       try {
-        sent.set(target, await this.sendOne(sending, isNew, isCopy));
+        const send = (late: AbortSignal) => this.sendOne(sending, isNew, isCopy, late);
+        sent.set(target, await withTimeout(this.deps.clock, TRANSFER_MS, send));
         tracker.arrived(target, number, clock.monotonicMs());
         onArrived?.();
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
@@ -111,10 +112,10 @@ export class CopySender {
     return [...this.sending].filter((one) => one.volume === volume);
   }
 
-  private async sendOne(sending: Sending, isNew: boolean, isCopy: boolean): Promise<number> {
+  private async sendOne(sending: Sending, isNew: boolean, isCopy: boolean, late: AbortSignal): Promise<number> {
     const { transport, log, leases } = this.deps;
     const { volume, number, target, abort } = sending;
-    const signal = AbortSignal.any([this.stopped, abort.signal, AbortSignal.timeout(TRANSFER_MS)]);
+    const signal = AbortSignal.any([this.stopped, abort.signal, late]);
     const snapshots = await this.deps.snapshots();
     const there = await transport.list(target, volume, signal);
     const newest = newestOf(there);
