@@ -1,4 +1,4 @@
-/** Entry point of the thread in which the agent runs, under the watchdog in the main thread (`watchdog.ts`). */
+/** Entry point of the thread in which the agent runs, under the watchdog that `watched-agent.ts` starts. */
 import { getHeapStatistics } from 'node:v8';
 import { parentPort, resourceLimits, workerData } from 'node:worker_threads';
 import { systemClock } from '../base/clock.js';

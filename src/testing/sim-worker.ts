@@ -1,5 +1,5 @@
 /**
- * A simulated worker: the real link, mirror, client, heartbeat and node, put together as `agent/worker/worker.ts` and
+ * A simulated worker: the real link, mirror, client, heartbeat and node, put together as `workers/machine/worker.ts` and
  * `WorkerSession` do it. Its certificate is only the name of the CA that signed it, and it saves its mirror in memory.
  */
 import { createECDH } from 'node:crypto';
