@@ -26,7 +26,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
   'forgotten-deletions': {
     file: 'src/store/crdt/incarnations.ts',
     edits: [['  if (forgotten) {', '  if (forgotten) return plain();\n  if (forgotten) {']],
-    foundBy: { seed: 1, problem: /^claim: .* it is gone/ },
+    foundBy: { seed: 13, problem: /^claim: .* it is gone/ },
   },
   /** A claim that was created on both sides of a partition is merged field by field. */
   'mixed-incarnations': {
