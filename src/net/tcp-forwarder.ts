@@ -78,6 +78,8 @@ export class TcpForwarder {
     } catch (error) {
       onDialError?.(error);
     }
+    // Newer versions of Node.js throw when a pipeline is given a closed stream.
+    if (client.destroyed) return void upstream?.on('error', ignore).destroy();
     if (!upstream || upstream.destroyed) return resetConnection(client);
     // These listeners run before those of `splice`, which would close the client in an orderly way.
     const onBroken = () => upstream.readableEnded || resetConnection(client);
