@@ -92,6 +92,29 @@ describe('a partition in which no side has a majority', function () {
     });
   });
 
+  for (const reboots of [false, true]) {
+    it(`keeps the evictions of a majority that was lost afterwards${reboots ? ', and has rebooted' : ''}`, async () => {
+      world = await World.boot(1, 3);
+      await run(async () => {
+        const { cluster } = world;
+        const [a, b, c] = peers() as [SimPeer, SimPeer, SimPeer];
+        const evicted = uids(await deploy([c.id]));
+        const live = () => uids(running(a)).filter((uid) => evicted.includes(uid));
+        cluster.sim.network.partition([[a.id, b.id], [c.id]]);
+        assert.ok(await world.waitFor(() => live().length === 0, 90_000));
+        await world.sleep(15_000);
+        await cluster.losePower(b);
+        await world.sleep(5_000);
+        if (reboots) await cluster.losePower(a).then(() => a.start());
+        await world.sleep(15_000);
+        cluster.sim.network.heal();
+        assert.equal(await world.waitFor(() => live().length > 0, 20_000), false, 'an evicted pod is back');
+        assert.deepEqual([a.replica.leader, c.replica.leader], [a.id, a.id]);
+        assert.deepEqual(uids(running(c)), uids(running(a)));
+      });
+    });
+  }
+
   it('does not bring back a pod without a controller that a user deleted on the leading side', async () => {
     world = await World.boot(1, 2);
     await run(async () => {

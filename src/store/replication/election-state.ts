@@ -10,6 +10,7 @@
  * | following | promised an epoch | its sequencer dies, or a higher claim asks |
  */
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
+import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
 import type { ReplicaContext } from './context.js';
 import type { LeaderTerm } from './leader-term.js';
@@ -17,6 +18,7 @@ import { holdsMajority, MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './p
 import { isRevoked } from './revoked-peer.js';
 import { majorityRtt } from './placement.js';
 import { acknowledgers, type Component, type PeerState, type RoleHolder, type View } from './view.js';
+import { commonUntil } from './watermark.js';
 
 export type ReplicaMode = 'idle' | 'candidate' | 'leading' | 'following';
 
@@ -52,6 +54,8 @@ export class ElectionState {
   standFromMs = 0;
   /** In this run; before, the peers of the last one are waited for. */
   hadView = false;
+  /** A majority had everything up to this stamp when this peer last left a view in which that was not in doubt. */
+  majorityUntil: Stamp = NO_STAMP;
   /** What the living peers said last. */
   readonly peerStates = new Map<string, PeerState>();
   /** Sequencers that this peer was told were removed. In this run: the record of it comes with the next sequencer. */
@@ -73,6 +77,7 @@ export class ElectionState {
 
   /** Takes up what the disk says of earlier runs. */
   start(): void {
+    this.noteMajority();
     this.promised = this.context.storage.current.promised;
     this.highestSeen = this.promised;
     this.idleSinceMs = this.context.clock.monotonicMs();
@@ -174,9 +179,22 @@ export class ElectionState {
     return registry !== undefined && this.lastVoters !== undefined && !holdsMajority(registry, this.lastVoters);
   }
 
+  private noteMajority(): void {
+    const { self, state, storage } = this.context;
+    const registry = registryOf(state.table.record(REGISTRY_KEY));
+    const contacts = storage.current.contacts ?? {};
+    const peers = Object.keys(contacts);
+    const sharing = (stamp: Stamp) => peers.filter((peer) => commonUntil(contacts, [peer]) >= stamp);
+    this.majorityUntil = peers
+      .map((peer) => commonUntil(contacts, [peer]))
+      .filter((stamp) => holdsMajority(registry, [self, ...sharing(stamp)]))
+      .reduce(laterStamp, NO_STAMP);
+  }
+
   /** The group this peer is in has another view. */
   tookView(view: View): void {
     const { storage, clock } = this.context;
+    if (this.hadView && !this.isMajorityInDoubt) this.noteMajority();
     if (this.wasMinority) this.minorityMs = clock.monotonicMs();
     this.lastVoters = view.voters;
     this.lastRoles = view.roles;

@@ -10,6 +10,7 @@
 import type { KindPolicy } from '../kind-policy.js';
 import { keyString, parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
+import { laterStamp, type Stamp } from '../stamp.js';
 import type { ReplicaContext } from './context.js';
 
 /** What the sequencer knows of its own side. */
@@ -20,6 +21,8 @@ export interface OwnSide {
   members(): readonly string[];
   /** It has no majority, or has had one too briefly for controllers to act on a minority's evictions. */
   isInDoubt(): boolean;
+  /** What was written up to this stamp was recorded by a majority, so it is no guess. */
+  majorityUntil(): Stamp;
   /** Workers that a peer of this term heard from while this side had given them up. */
   readonly heardElsewhere: Set<string>;
 }
@@ -31,6 +34,8 @@ export interface OtherSide {
   /** Names of the nodes in the part that the peer comes from, and in this one when the session began. */
   readonly theirHomes: ReadonlySet<string>;
   readonly ourHomes: ReadonlySet<string>;
+  /** Until when the sequencer and the peer had everything in common, by the sequencer's notes. */
+  readonly met: Stamp;
 }
 
 export class Homes {
@@ -78,7 +83,10 @@ export class Homes {
   /** Whether the peer's record undoes an eviction by this side. `ours` is undefined if the deletion is forgotten here. */
   isTheirs(ours: ObjectRecord | undefined, theirs: ObjectRecord, policy: KindPolicy): boolean {
     const home = theirs.value && policy.homeOf?.(theirs.value);
-    return home !== undefined && this.theirs.has(home) && isEvictionOf(theirs, ours, policy) && this.own.isInDoubt();
+    if (home === undefined || !this.theirs.has(home) || !isEvictionOf(theirs, ours, policy)) return false;
+    // A forgotten deletion may be as old as the partition.
+    const deletedAt = ours ? decidedAt(ours) : this.other.met;
+    return deletedAt >= this.own.majorityUntil() && this.own.isInDoubt();
   }
 
   private contactHere(node: string) {
@@ -98,3 +106,7 @@ function isEvictionOf(live: ObjectRecord, other: ObjectRecord | undefined, polic
 }
 
 const isDeleted = ({ value }: ObjectRecord) => !value || value.metadata.deletionTimestamp !== undefined;
+
+/** When the object was last written or deleted; its status does not count. */
+export const decidedAt = ({ value, version, parts }: ObjectRecord): Stamp =>
+  value ? laterStamp(parts.metadata, parts.spec) : version;

@@ -52,6 +52,7 @@ export class Leader {
       homes: () => namesOf(term.view.voters),
       members: () => namesOf(term.view.members),
       isInDoubt: () => electionState.isMajorityInDoubt,
+      majorityUntil: () => electionState.majorityUntil,
       heardElsewhere: new Set(),
     });
     this.syncServer = server;

@@ -10,7 +10,7 @@ import { afterDelete, type ObjectRecord } from '../record.js';
 import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
-import { Homes, type OtherSide, type OwnSide } from './homes.js';
+import { decidedAt, Homes, type OtherSide, type OwnSide } from './homes.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
 import { upToOf, wasForgotten, WATERMARK_KEY } from './watermark.js';
@@ -209,10 +209,6 @@ const wasShownLater = (ours: ObjectRecord, theirs: ObjectRecord) =>
 
 /** The stamp up to which the peer has certainly seen this side's objects: both sides' notes must say so. */
 const seenByPeer = ({ common, met }: SyncPeer): Stamp => earlierStamp(common, met);
-
-/** When the object was last written or deleted; its status does not count. */
-const decidedAt = ({ value, version, parts }: ObjectRecord): Stamp =>
-  value ? laterStamp(parts.metadata, parts.spec) : version;
 
 /** Positive when the first was decided after the second. */
 function compareDecisions(a: ObjectRecord, b: ObjectRecord): number {

@@ -66,6 +66,12 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
     edits: [['&& this.own.isInDoubt()', '&& false']],
     foundBy: { seed: 18, problem: /^reclaimed: .*cache-.* nobody deleted/ },
   },
+  /** A side that has lost its majority gives up the evictions that it made before. */
+  'majority-evictions': {
+    file: 'src/store/replication/homes.ts',
+    edits: [['deletedAt >= this.own.majorityUntil() && ', '']],
+    foundBy: { test: 'test/simulation/whole-stalemate.test.ts', title: 'keeps the evictions of a majority' },
+  },
   /** A peer that was cut off keeps its evictions from a worker that the others still heard. */
   'worker-evictions': {
     file: 'src/cluster/kind-policies.ts',
