@@ -23,30 +23,33 @@ const isRejected = ({ status }: Pod) =>
 const versionOf = ({ metadata }: KubeObject) => `${metadata.uid} ${metadata.generation}`;
 
 export class RejectedPods {
-  private readonly byOwner = new Map<string, Rejections>();
+  /** By owner and member. A member is a pod's name where its replacement has the same name, and else empty. */
+  private readonly byOwner = new Map<string, Map<string, Rejections>>();
 
   constructor(private readonly clock: Clock) {}
 
   /** For every change of a pod that `owner`, a key, controls. */
-  observe(owner: string, pod: Pod, previous: Pod | undefined): void {
+  observe(owner: string, pod: Pod, previous: Pod | undefined, member = ''): void {
     if (!isRejected(pod) || !previous || isRejected(previous)) return;
     const nowMs = this.clock.monotonicMs();
-    const before = this.byOwner.get(owner);
+    const members = this.byOwner.get(owner) ?? new Map<string, Rejections>();
+    const before = members.get(member);
     const known = before && nowMs - before.lastMs < 2 * BACKOFF.maxMs ? before : undefined;
     if (known?.hasCreatedSince === false) return;
     const rounds = (known?.rounds ?? 0) + 1;
-    this.byOwner.set(owner, { rounds, lastMs: nowMs, hasCreatedSince: false, version: known?.version });
+    members.set(member, { rounds, lastMs: nowMs, hasCreatedSince: false, version: known?.version });
+    this.byOwner.set(owner, members);
   }
 
   /** Milliseconds until the owner may create pods. The first replacement, and that after a change of the owner, does not wait. */
-  waitMs(owner: KubeObject): number {
-    const known = this.byOwner.get(keyOf(owner));
+  waitMs(owner: KubeObject, member = ''): number {
+    const known = this.byOwner.get(keyOf(owner))?.get(member);
     if (!known || known.rounds < 2 || known.version !== versionOf(owner)) return 0;
     return Math.max(0, known.lastMs + backoffMs(known.rounds - 1, BACKOFF) - this.clock.monotonicMs());
   }
 
-  creating(owner: KubeObject): void {
-    const known = this.byOwner.get(keyOf(owner));
+  creating(owner: KubeObject, member = ''): void {
+    const known = this.byOwner.get(keyOf(owner))?.get(member);
     if (!known) return;
     if (known.version !== undefined && known.version !== versionOf(owner)) this.forget(keyOf(owner));
     else Object.assign(known, { hasCreatedSince: true, version: versionOf(owner) });

@@ -88,7 +88,7 @@ class StatefulSetReconciler {
     const before = previous && this.ownerOf(previous);
     const owner = this.ownerOf(pod);
     if (before && before !== owner) this.controller.queue.add(before);
-    if (owner) this.rejected.observe(owner, pod, previous);
+    if (owner) this.rejected.observe(owner, pod, previous, pod.metadata.name);
     if (owner) this.controller.queue.add(owner);
     if (owner || controllerOf(pod)) return;
     for (const set of this.sets.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
@@ -152,10 +152,13 @@ class StatefulSetReconciler {
         throw error;
       }
     }
-    const heldMs = this.rejected.waitMs(set);
-    const stale = await this.execute(key, set, heldMs > 0 ? actions.filter(({ type }) => type !== 'create') : actions);
+    const heldMs = actions.map(({ type, pod }) =>
+      type === 'create' ? this.rejected.waitMs(set, pod.metadata.name) : 0,
+    );
+    const due = actions.filter((_, at) => heldMs[at] === 0);
+    const stale = await this.execute(key, set, due);
     await this.truncate(set, revisions, pods, status.currentRevision);
-    const waits = [requeueAfterMs ?? [], heldMs > 0 ? heldMs : [], stale ? UNSEEN_RETRY_MS : []].flat();
+    const waits = [requeueAfterMs ?? [], heldMs.filter((ms) => ms > 0), stale ? UNSEEN_RETRY_MS : []].flat();
     if (waits.length > 0) return { requeueAfterMs: Math.min(...waits) };
   }
 
@@ -218,7 +221,7 @@ class StatefulSetReconciler {
   private async create(key: string, set: StatefulSet, pod: Pod, ordinal: number): Promise<void> {
     const name = pod.metadata.name ?? '';
     await this.ensureClaims(set, name, ordinal);
-    this.rejected.creating(set);
+    this.rejected.creating(set, name);
     try {
       this.written.wrote(key, await this.deps.client.create<Pod>(PODS, pod));
       this.event(

@@ -13,12 +13,13 @@ describe('pods that kubelets reject', () => {
   afterEach(() => h.stop());
 
   /** Rejects every new pod for so long, and returns how many there were. */
-  async function rejectFor(seconds: number): Promise<number> {
+  async function rejectFor(seconds: number, only?: string): Promise<number> {
     let count = 0;
     for (let step = 0; step < seconds * 10; step++) {
       await h.clock.advance(100);
       await endTerminating(h);
       for (const pod of h.client.all<Pod>(PODS).filter(({ status }) => status?.phase !== 'Failed')) {
+        if (only !== undefined && pod.metadata.name !== only) continue;
         await h.client.updateStatus<Pod>(PODS, { ...pod, status: { phase: 'Failed', reason: 'SysctlForbidden' } });
         count++;
       }
@@ -40,4 +41,15 @@ describe('pods that kubelets reject', () => {
       assert.ok((await rejectFor(1)) > 0);
     });
   }
+
+  it('do not delay the other members of a StatefulSet', async () => {
+    await h.run(statefulSetController(h));
+    const { metadata, spec } = replicaSet(2);
+    await h.client.create(STATEFULSETS, { metadata, spec: { ...spec, podManagementPolicy: 'Parallel' } });
+    assert.equal(await rejectFor(40, 'web-0'), 7);
+    await h.client.delete(PODS, 'ns', 'web-1');
+    assert.equal(await rejectFor(1, 'web-0'), 0);
+    const members = h.client.all<Pod>(PODS).map((pod) => [pod.metadata.name, pod.metadata.deletionTimestamp]);
+    assert.deepEqual(members, [['web-1', undefined]]);
+  });
 });
