@@ -1,4 +1,5 @@
 /** The controls of the Baseline profile (Kubernetes documentation, "Pod Security Standards"). Pure. */
+import { containerAnnotation, ULIMIT_NAMES, ULIMITS } from '../../../api/docker-annotations.js';
 import { named, plural, quoted, setters, those, unlessInUserNamespace, type Check, type Subject } from './subject.js';
 
 const hostNamespaces: Check = ({ spec }) => {
@@ -103,8 +104,8 @@ const appArmorProfile: Check = (subject) => {
   const pod = isBad(subject.spec.securityContext?.appArmorProfile);
   const bad = those(subject, ({ securityContext }) => isBad(securityContext?.appArmorProfile));
   const annotations = Object.entries(subject.annotations)
-    .filter(([key, value = '']) => key.startsWith(APPARMOR) && !allowedAppArmorAnnotation(value))
-    .map(([key, value = '']) => `${key}=${JSON.stringify(value)}`)
+    .filter(([key, value]) => key.startsWith(APPARMOR) && !allowedAppArmorAnnotation(value))
+    .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
     .toSorted();
   const who = [setters(pod, bad), plural('annotation', 'annotations', annotations.length)].filter(
     (text, index) => text !== '' && (index === 0 || annotations.length > 0),
@@ -209,6 +210,22 @@ const sysctls = (names: readonly string[]): Check => {
   };
 };
 
+/** These limits guard the machine's memory, process table and disk. Each ceiling is at most Linux's usual default. */
+const ULIMIT_CEILINGS = { core: 0, memlock: 8 * 1024 * 1024, msgqueue: 819_200, nproc: 4096, sigpending: 4096 };
+
+/** Not in the standard, because Kubernetes gives a pod no way to set them. */
+const ulimits: Check = ({ annotations, containers }) => {
+  const values = new Set(containers.flatMap(({ name }) => containerAnnotation({ annotations }, ULIMITS, name) ?? []));
+  const items = [...values].flatMap((value) => value.split(',', ULIMIT_NAMES.length));
+  const limits = items.map((item) => item.trim().split(/[=:]/, 3));
+  const raised = Object.entries(ULIMIT_CEILINGS).filter(([name, most]) =>
+    limits.some(([one, ...counts]) => one === name && !counts.map(Number).every((n) => n >= 0 && n <= most)),
+  );
+  if (raised.length === 0) return undefined;
+  const what = raised.map(([name, most]) => `${name} above ${most}`).join(' or ');
+  return { reason: 'ulimits', detail: `${ULIMITS} must not set ${what}` };
+};
+
 const windowsHostProcess: Check = (subject) => {
   const pod = subject.spec.securityContext?.windowsOptions?.hostProcess === true;
   const bad = those(subject, ({ securityContext }) => securityContext?.windowsOptions?.hostProcess === true);
@@ -264,5 +281,6 @@ export const BASELINE: readonly VersionedCheck[] = [
       [32, sysctls(SYSCTLS_1_32)],
     ],
   },
+  { id: 'ulimits', versions: [[0, ulimits]] },
   { id: 'windowsHostProcess', versions: [[0, windowsHostProcess]] },
 ];

@@ -3,6 +3,7 @@
  * answers with warnings, also for templates in workloads, `audit` annotates. A namespace whose labels become stricter is
  * answered with a warning about the pods it has.
  */
+import { ULIMITS } from '../../../api/docker-annotations.js';
 import { forbidden, invalid } from '../../../api/errors.js';
 import type { DeepReadonly, KubeObject, ObjectMeta } from '../../../api/object.js';
 import type { Container, Pod, PodSpec } from '../../../api/types/core-v1.js';
@@ -105,12 +106,13 @@ const SECCOMP = 'seccomp.security.alpha.kubernetes.io/pod';
 const PER_CONTAINER = [
   'container.seccomp.security.alpha.kubernetes.io/',
   'container.apparmor.security.beta.kubernetes.io/',
+  `${ULIMITS}.`,
 ];
 
 /** Whether an update can change the verdict: what else is checked cannot be changed. */
 function isSignificant(pod: DeepReadonly<Pod>, old: DeepReadonly<Pod>): boolean {
   const annotation = ({ metadata }: DeepReadonly<Pod>, key: string) => metadata.annotations?.[key];
-  if (annotation(pod, SECCOMP) !== annotation(old, SECCOMP)) return true;
+  if ([SECCOMP, ULIMITS].some((key) => annotation(pod, key) !== annotation(old, key))) return true;
   const containersOf = ({ spec }: DeepReadonly<Pod>) =>
     [
       ...(spec?.initContainers ?? []),

@@ -3,7 +3,7 @@ import type { DeepReadonly } from '../../../api/object.js';
 import type { Container, PodSpec } from '../../../api/types/core-v1.js';
 
 export interface Subject {
-  readonly annotations: Readonly<Record<string, string | undefined>>;
+  readonly annotations: Readonly<Record<string, string>>;
   readonly spec: DeepReadonly<PodSpec>;
   /** Init containers, containers, ephemeral containers: what may do something. */
   readonly containers: readonly DeepReadonly<Container>[];

@@ -202,4 +202,33 @@ describe('PodSecurity', () => {
       /^would violate PodSecurity "restricted:latest": allowPrivilegeEscalation != false/,
     );
   });
+
+  it('refuses ulimits that take more of the machine than a container gets anyway', () => {
+    const limited = (policy: LevelVersion, value: string, key = 'skein.dev/ulimits') =>
+      verdict(policy, secured(GOOD), { [key]: value });
+    for (const policy of [BASELINE, RESTRICTED, { level: 'baseline', version: 0 } as const]) {
+      for (const name of ['memlock', 'msgqueue', 'sigpending', 'nproc', 'core']) {
+        for (const value of ['-1:-1', '0:-1', '0:99999999', '99999999:0'])
+          assert.match(limited(policy, `nofile=1:1, ${name}=${value}`), new RegExp(`^ulimits .*${name}`));
+        assert.equal(limited(policy, `${name}=0:0`), '');
+      }
+    }
+    assert.equal(
+      limited(BASELINE, 'memlock=-1:-1', 'skein.dev/ulimits.c'),
+      'ulimits (skein.dev/ulimits must not set memlock above 8388608)',
+    );
+    assert.equal(limited(RESTRICTED, 'nofile=65536:65536,memlock=65536:65536,nproc=512:1024'), '');
+    assert.equal(limited({ level: 'privileged', version: 'latest' }, 'memlock=-1:-1'), '');
+  });
+
+  it('refuses to raise the ulimits of a running pod, whose next container would get them', () => {
+    const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };
+    const oldObject = { metadata: { namespace: 'ns', name: 'p' }, spec: spec() };
+    for (const key of ['skein.dev/ulimits', 'skein.dev/ulimits.c']) {
+      const pod = { ...oldObject, metadata: { ...oldObject.metadata, annotations: { [key]: 'core=-1:-1' } } };
+      const update = attributes('pods', pod, { operation: 'UPDATE', oldObject });
+      const state = lookups({ namespaces: [{ metadata: { name: 'ns', labels } }] });
+      assert.throws(() => podSecurity.validate?.(update, state), /must not set core above 0/);
+    }
+  });
 });
